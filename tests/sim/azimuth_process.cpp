@@ -100,7 +100,8 @@ Outcome AzimuthProcess::start_node(const KeyList& keys, bool expects_aof,
       control_.get(), shared_, *settings_, std::move(*membership),
       GroupWiring::Hooks{[this](const auto&) { wiring_->mail_topology(redis_); }, [] {},
                          [](const std::string&) {}});
-  if (Outcome opened = group()->open(); !opened.ok()) return opened;
+  if (Outcome opened = wiring_->open(); !opened.ok()) return opened;
+  settings_ = wiring_->settings();
   if (expects_aof) group()->expect_aof();
   topology_ = group()->topology();
   start_workers();

@@ -43,6 +43,7 @@ class AzimuthProcess {
   azimuth::Process& shared() { return shared_; }
   // Returns this node's Group, or null unless start_node() has succeeded.
   Group* group() { return wiring_ ? &wiring_->group() : nullptr; }
+  GroupWiring& wiring() { return *wiring_; }  // only if there is a Group
   // Runs `task` on the control thread, at once.
   void call(const std::function<void()>& task);
   void keep_control_busy(Time until);
@@ -58,7 +59,7 @@ class AzimuthProcess {
   void set_topology(std::shared_ptr<const Topology> topology);
 
   Program program_;
-  const std::shared_ptr<const Settings> settings_;
+  std::shared_ptr<const Settings> settings_;  // those with which the workers start
   azimuth::Process shared_;
   std::shared_ptr<const Topology> topology_;
   SocketAddress redis_;

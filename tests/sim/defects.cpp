@@ -131,6 +131,8 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kReadLeaseFromGrant, "read_lease_from_grant", "holder_falls_behind"},
     {Defect::kOnlyNewestReadLease, "only_newest_read_lease", "holder_falls_behind"},
     {Defect::kRemoteLeaseIgnored, "remote_lease_ignored", "holder_falls_behind"},
+    {Defect::kMissedQuorumIgnored, "missed_quorum_ignored", "sidecar_misses_quorum"},
+    {Defect::kOpenConnectionsStay, "open_connections_stay", "open_connections_follow"},
 });
 
 // A group that only hangs has not shown what the defect does.

@@ -41,7 +41,8 @@ constexpr unsigned kRepeatedRuns = 3;
 struct Totals {
   std::uint64_t runs = 0, failures = 0, events = 0, elections = 0, acked = 0, quorum = 0,
                 full_syncs = 0, reads = 0, replica_reads = 0, told = 0, told_in_vain = 0,
-                lost_reads = 0, lost_region = 0, cuts = 0, fresh_reads = 0, ordered = 0;
+                lost_reads = 0, lost_region = 0, cuts = 0, fresh_reads = 0, ordered = 0,
+                changed_values = 0, inherited_quorum = 0;
   OutcomeJudge::Claims claims;
   AofJudge::Returns aof_returns;
   StartCounts starts;
@@ -92,6 +93,8 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   totals.replica_reads += result.replica_reads;
   totals.fresh_reads += result.fresh_reads;
   totals.ordered += result.judged_order ? 1 : 0;
+  totals.changed_values += result.changed_values;
+  totals.inherited_quorum += result.inherited_quorum;
   totals.cuts += result.cuts;
   totals.told += result.told;
   totals.lost_reads += result.lost_reads;
@@ -159,6 +162,8 @@ int run_all(const std::vector<RunOptions>& runs) {
       count(claims.shown), count(claims.exact), count(claims.exact_without_quorum),
       count(claims.exact_but_for_span), count(claims.quorum_kept),
       count(totals.aof_returns.recorded), count(totals.aof_returns.all));
+  std::printf("%llu changes of the cluster's values, %llu writes judged by I21\n",
+              count(totals.changed_values), count(totals.inherited_quorum));
   const bool ceilings_hold = totals.ceilings.report();
   if (totals.failures > 0) return 1;
   return ceilings_hold ? 0 : 3;

@@ -57,6 +57,8 @@ class Network {
   void cut(std::size_t from, std::size_t to, bool is_cut) { cut_[from][to] = is_cut; }
   // Its datagrams are lost, and its connections go on.
   void mute(std::size_t node) { muted_.insert(node); }
+  // The same for the datagrams that are sent to it.
+  void deafen(std::size_t node) { deaf_.insert(node); }
   // Returns a number for cure().
   std::uint64_t sicken(SickLine line) {
     sick_[++sickened_] = std::move(line);
@@ -66,6 +68,7 @@ class Network {
   void heal() {
     sick_.clear();
     muted_.clear();
+    deaf_.clear();
     for (auto& row : cut_) row.assign(row.size(), false);
   }
   bool is_far(std::size_t from, std::size_t to) const {
@@ -107,7 +110,7 @@ class Network {
 
   void send(std::size_t from, std::size_t to, const std::string& bytes,
             const std::function<void(const std::string&)>& deliver) {
-    if (!open(from, to, bytes.size()) || muted_.contains(from)) return;
+    if (!open(from, to, bytes.size()) || muted_.contains(from) || deaf_.contains(to)) return;
     if (random_.chance(weather.loss) || loses(from, to)) return;
     const int copies = random_.chance(weather.duplicate) ? 2 : 1;
     for (int copy = 0; copy < copies; ++copy) {
@@ -141,7 +144,7 @@ class Network {
   Scheduler& scheduler_;
   Random& random_;
   std::vector<std::vector<bool>> cut_;
-  std::set<std::size_t> muted_;
+  std::set<std::size_t> muted_, deaf_;
   std::map<std::uint64_t, SickLine> sick_;
   std::uint64_t sickened_ = 0;
 };

@@ -1,5 +1,6 @@
 #include "tests/sim/node.h"
 
+#include "conf/cluster_values.h"
 #include "proxy/data/replicas/token.h"
 #include "proxy/data/worker.h"
 #include "proxy/group/data_dir/state_file.h"
@@ -19,7 +20,10 @@ Settings node_settings(World& world, std::size_t index, const NodeSetup& setup) 
   const Plan& plan = world.plan;
   Settings settings = draw_settings(world, index);
   if (plan.has_single_workers) settings.node.workers = 1;
-  if (setup.listens_for_quorum) settings.listen.front().durability = Durability::kQuorum;
+  if (setup.durability) {
+    settings.listen.front().durability = *setup.durability;
+    settings.written.insert("listen.0.durability");
+  }
   settings.node.id = setup.id;
   settings.node.zone = setup.zone;
   settings.node.region = setup.region;
@@ -36,9 +40,18 @@ Settings node_settings(World& world, std::size_t index, const NodeSetup& setup) 
   cluster.voter = setup.votes;
   cluster.lease_ms = static_cast<std::uint32_t>(setup.lease.ms);
   cluster.prefer = setup.prefer;
+  if (!setup.prefer.empty()) settings.written.insert("cluster.prefer");
   cluster.prefer_after_ms = 2000;
-  if (plan.splits) cluster.partition = Partition::kMerge;
-  if (plan.merges_all) settings.merge.keys = std::vector<std::string>{"*"};
+  settings.written.insert("cluster.prefer_after_ms");
+  cluster.initial_durability = setup.initial_durability;
+  if (plan.splits && !plan.changes_partition) {
+    cluster.partition = Partition::kMerge;
+    settings.written.insert(kPartitionKey);
+  }
+  if (plan.merges_all) {
+    settings.merge.keys = std::vector<std::string>{"*"};
+    settings.written.insert("merge.keys");
+  }
   if (plan.limits_silence)
     cluster.redis_silence_ms = static_cast<std::uint32_t>(kWrittenSilence / ms(1));
   if (plan.has_pods && setup.member) cluster.stateful_set = kStatefulSet;
@@ -179,9 +192,10 @@ void Node::on_datagram(std::size_t to, std::string_view sealed) {
 
 void Node::set_prefer(std::vector<std::string> places) {
   setup_.prefer = std::move(places);
-  tell([this](Group& group) {
+  tell([this](Group&) {
     settings_->cluster->prefer = setup_.prefer;
-    group.apply(*settings_);
+    settings_->written.insert("cluster.prefer");
+    process_->wiring().set_own(*settings_);
   });
 }
 
@@ -242,6 +256,16 @@ bool Node::promoted(const FakeRedis& redis) const {
 Instant Node::reads_until() const {
   const std::uint64_t until_ms = running() ? process_->shared().lease.reads_until_ms.load() : 0;
   return until_ms == UINT64_MAX ? kNever : Instant{static_cast<std::int64_t>(until_ms)};
+}
+
+const ClusterValues& Node::values() const { return group()->config().values(); }
+config::RecordVersion Node::values_version() const { return group()->config().values_version(); }
+
+std::vector<const Settings*> Node::settings_in_use() const {
+  if (!running()) return {};
+  std::vector<const Settings*> all = {process_->wiring().settings().get()};
+  for (const auto& worker : process_->shared().workers) all.push_back(&worker->settings());
+  return all;
 }
 
 std::string Node::tunnel_source() const {

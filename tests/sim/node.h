@@ -9,7 +9,10 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "conf/settings.h"
+#include "health/config/record.h"
 #include "health/leadership/leadership.h"
 #include "health/operations/operations.h"
 #include "proxy/peer/cluster_key.h"
@@ -21,7 +24,6 @@
 namespace azimuth {
 class Group;
 class SealedDatagrams;
-struct Settings;
 }  // namespace azimuth
 
 namespace azimuth::sim {
@@ -37,7 +39,8 @@ struct NodeSetup {
   std::uint32_t bootstrap_expect = 3;
   Duration lease = seconds(1);
   std::vector<std::string> prefer = {};
-  bool listens_for_quorum = false;  // its listener's durability is `quorum`
+  std::optional<Durability> durability = {};  // as written for its listener
+  InitialDurability initial_durability = InitialDurability::kNone;
 };
 
 class Node {
@@ -64,9 +67,10 @@ class Node {
   bool links_down = false;
 
   // --- its files
-  // These two count from its next start on.
+  // These three count from its next start on.
   void set_votes(bool votes) { setup_.votes = votes; }
   void set_lease(Duration lease) { setup_.lease = lease; }
+  void set_initial_durability(InitialDurability initial) { setup_.initial_durability = initial; }
   // These two are read at once if it runs.
   void set_prefer(std::vector<std::string> places);
   void set_key(const ClusterKeys& key);
@@ -100,6 +104,11 @@ class Node {
   Instant reads_until() const;
   // How often its processes have asked for a read lease.
   std::uint64_t lease_questions() const { return lease_questions_; }
+  // The cluster's values as it knows them. The node must run.
+  const ClusterValues& values() const;
+  config::RecordVersion values_version() const;
+  // The settings of each of its threads; none if it does not run.
+  std::vector<const Settings*> settings_in_use() const;
   // Where its tunnel leads; empty: nowhere yet.
   std::string tunnel_source() const;
   std::uint64_t tunnel_epoch() const;

@@ -198,7 +198,7 @@ void add_far_regions(Plan& plan) {
 
 void prefer_quorum(Plan& plan) {
   plan.prefers_quorum = true;
-  for (MachinePlan& machine : plan.machines) machine.node.listens_for_quorum = true;
+  for (MachinePlan& machine : plan.machines) machine.node.durability = Durability::kQuorum;
 }
 
 void draw_durability(Plan& plan) {
@@ -207,8 +207,23 @@ void draw_durability(Plan& plan) {
   prefer_quorum(plan);
   plan.turns_async = random.chance(0.5);
   for (MachinePlan& machine : plan.machines) {
-    if (plan.turns_async && machine.node.sidecar())
-      machine.node.listens_for_quorum = random.chance(0.5);
+    if (plan.turns_async && machine.node.sidecar() && !random.chance(0.5))
+      machine.node.durability.reset();
+  }
+}
+
+void draw_values(Plan& plan) {
+  Random random(plan.seed * 13 + 0xc0f6);
+  if (plan.prefers_quorum || !random.chance(0.4)) return;
+  plan.changes_values = true;
+  // A single member has nobody to give a second copy to.
+  const bool has_copies = plan.machines[0].node.bootstrap_expect > 1;
+  const bool begins_with_quorum = has_copies && random.chance(0.2);
+  for (MachinePlan& machine : plan.machines) {
+    if (begins_with_quorum && machine.node.member)
+      machine.node.initial_durability = InitialDurability::kQuorum;
+    if (random.chance(0.15))
+      machine.node.durability = random.chance(0.7) ? Durability::kAsync : Durability::kQuorum;
   }
 }
 
@@ -248,6 +263,7 @@ std::string describe(const Plan& plan) {
   if (plan.changes_members) text += ", members change";
   if (plan.merges_all) text += ", all keys are merged";
   if (plan.prefers_quorum) text += plan.turns_async ? ", mostly quorum" : ", only quorum";
+  if (plan.changes_values) text += ", values change";
   if (plan.limits_silence) text += ", silence is limited";
   if (plan.machines[0].redis.is_visible) text += ", processes are visible";
   if (plan.tries_disks) text += ", disks are tried";

@@ -71,6 +71,8 @@ struct Plan {
   bool has_quorum_writers = true;  // if false, they begin only when the trouble has ended
   bool prefers_quorum = false;     // see prefer_quorum()
   bool turns_async = false;        // with `prefers_quorum`: a few writes are `async` all the same
+  bool changes_values = false;     // operators change the cluster's values, and clients inherit them
+  bool changes_partition = false;  // with `splits`: no node has its own `partition`
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;
   bool has_single_workers = false;
@@ -93,6 +95,9 @@ void add_far_regions(Plan& plan);
 void prefer_quorum(Plan& plan);
 // Does that for four seeds in ten, and lets half of those have some `async` writes.
 void draw_durability(Plan& plan);
+// Lets operators change the cluster's values in four in ten of the other seeds. Some nodes then
+// override the durability, and some clusters begin with `quorum`.
+void draw_values(Plan& plan);
 
 // `nodes`: how many machines; 0: as the seed will have it. A seed that ends in 8 has far regions.
 Plan draw_plan(std::uint64_t seed, unsigned nodes);

@@ -9,6 +9,7 @@
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/scenarios.h"
 #include "tests/sim/user_scenarios.h"
+#include "tests/sim/values_scenarios.h"
 
 namespace azimuth::sim {
 
@@ -37,6 +38,8 @@ class Run {
     result.elections = world_.checker.elections();
     result.quorum_acked = world_.checker.quorum_acked();
     result.fresh_reads = world_.fresh_reads.checked();
+    result.changed_values = world_.values.done();
+    result.inherited_quorum = world_.values.judged();
     result.acked = world_.checker.acked();
     result.full_syncs = world_.full_syncs_over_data();
     const std::set<std::uint64_t>& epochs = world_.checker.ready_epochs();
@@ -67,6 +70,25 @@ class Run {
     if (plan_.empties) delete_at_times();
     if (plan_.refuses_checkpoints) refuse_checkpoints_at_times();
     if (plan_.turns_async) write_async_at_times();
+    if (plan_.changes_values) begin_with_values();
+  }
+
+  void begin_with_values() {
+    if (plan_.machines[0].node.initial_durability == InitialDurability::kQuorum) {
+      ValuesJudge& judge = world_.values;
+      judge.on_answered(judge.on_asked(durability_of(Durability::kQuorum)), ChangeFate::kDone);
+    }
+    if (plan_.trouble == Trouble::kStaged) return;
+    world_.start_chasers(0.25);
+    change_values_at_times();
+  }
+
+  void change_values_at_times() {
+    world_.scheduler.after(world_.random.between(0, seconds_of(5)), [this] {
+      if (healed_) return;
+      world_.values_operator.any();
+      change_values_at_times();
+    });
   }
 
   void write_async_at_times() {
@@ -136,6 +158,7 @@ class Run {
         const std::size_t origin = stage_.origin ? *stage_.origin : random.below(world_.size());
         const bool quorum = random.chance(0.5) && (plan_.has_quorum_writers || healed_);
         world_.writers.write(origin, quorum || plan_.prefers_quorum, bytes);
+        if (plan_.changes_values) world_.values_operator.write(random.below(world_.size()));
       }
       next_write();
     });
@@ -351,6 +374,7 @@ class Run {
     }
     if (!expect_whole("in peace")) return;
     if (plan_.changes_users) expect_alike(stage_);
+    if (plan_.changes_values) expect_values_in_force(stage_);
     expect_stateful_service();
     if (!wait_same() || !plan_.checks_merges() || forced_ || world_.checker.quorum_forgiven() > 0)
       return;
@@ -477,6 +501,7 @@ RunResult run(const RunOptions& options) {
     plan.trouble_for = kStatefulTroubleFor;
   } else if (scenario == nullptr) {
     draw_durability(plan);
+    draw_values(plan);
   }
   return Run(plan, options).go();
 }

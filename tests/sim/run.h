@@ -25,6 +25,7 @@ struct RunResult {
   std::uint64_t fingerprint = 0, events = 0;
   std::uint64_t elections = 0, acked = 0, quorum_acked = 0, full_syncs = 0;
   std::uint64_t reads = 0, replica_reads = 0, fresh_reads = 0, cuts = 0;
+  std::uint64_t changed_values = 0, inherited_quorum = 0;  // changes with an OK; writes, by I21
   // Sessions, that something is lost; and reads that went back with nobody told.
   std::uint64_t told = 0, told_in_vain = 0, lost_reads = 0;
   bool lost_region = false;  // the survivors went on in a new era

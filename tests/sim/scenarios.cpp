@@ -22,6 +22,7 @@
 #include "tests/sim/subscriber_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
 #include "tests/sim/user_scenarios.h"
+#include "tests/sim/values_scenarios.h"
 
 namespace azimuth::sim {
 
@@ -579,6 +580,7 @@ const std::vector<Scenario>& scenarios() {
     std::ranges::copy(busy_scenarios(), std::back_inserter(joined));
     std::ranges::copy(account_scenarios(), std::back_inserter(joined));
     std::ranges::copy(start_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(values_scenarios(), std::back_inserter(joined));
     std::ranges::copy(defect_scenarios(), std::back_inserter(joined));
     return joined;
   }();

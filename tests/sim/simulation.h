@@ -140,6 +140,15 @@ class Simulation {
   // Called when a read on a `quorum` connection, at the default level, has returned this write.
   virtual void on_quorum_read(std::size_t /*machine*/, const Request&, std::size_t /*key*/,
                               WriteId) {}
+  // These two replace on_acked() and on_quorum_read() for a client of `machine` that has chosen no
+  // durability. It has sent the write at `asked`.
+  virtual void on_inherited_ack(std::size_t /*machine*/, WriteId id, Time /*asked*/) {
+    on_acked(ledger.machine_of(id), id, false);
+  }
+  virtual void on_inherited_read(std::size_t /*machine*/, const Request&, std::size_t /*key*/,
+                                 WriteId) {}
+  // Called when a request that was sent at `asked` gets an error, or a client is disconnected.
+  virtual void on_failed(std::size_t /*machine*/, Time /*asked*/, std::string_view /*how*/) {}
 
   // --- callbacks from the Redis servers
   // Connects a replica to its primary. Returns null if the connection is refused.

@@ -27,7 +27,8 @@ World::World(const Plan& of, bool verbose)
 
 void World::start_chasers(double share) {
   chased_share_ = share;
-  while (chasers_.size() < size()) chasers_.emplace_back(*this, traffic, chasers_.size());
+  for (std::size_t i = chasers_.size(); i < size(); ++i)
+    chasers_.emplace_back(*this, traffic, i, !plan.changes_values || (plan.seed + i) % 2 == 0);
 }
 
 void World::refuse_checkpoints(RefusedCheckpoints which) {
@@ -168,6 +169,7 @@ void World::on_turn(std::size_t machine) {
   order.on_turn(machine);
   outcomes.on_turn(machine);
   user_checker.check(machine);
+  values.on_turn(machine);
 }
 
 void World::on_users_changed(std::size_t machine, const UserTable& before) {

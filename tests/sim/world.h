@@ -35,6 +35,8 @@
 #include "tests/sim/traffic/stateful_session.h"
 #include "tests/sim/traffic/writers.h"
 #include "tests/sim/user_checker.h"
+#include "tests/sim/values_judge.h"
+#include "tests/sim/values_operator.h"
 
 namespace azimuth::sim {
 
@@ -53,6 +55,8 @@ class World final : public Simulation {
   OutcomeJudge outcomes{*this};
   Procedures procedures{*this};
   UserChecker user_checker{*this};
+  ValuesJudge values{*this};
+  ValuesOperator values_operator{*this};
   Writers writers{*this};
   StartCounts starts;
   Traffic traffic;
@@ -69,7 +73,8 @@ class World final : public Simulation {
   RedisStarter& starter(std::size_t index) { return starters_[index]; }
   bool member(std::size_t index) const { return nodes_[index]->setup().member; }
 
-  // Gives each node a Chaser, which reads after this `share` (0 to 1) of the `quorum` writes.
+  // Gives each node a Chaser, which reads after this `share` (0 to 1) of the `quorum` writes. If
+  // values change, every other one inherits its durability.
   void start_chasers(double share);
 
   void refuse_checkpoints(RefusedCheckpoints which);
@@ -110,6 +115,16 @@ class World final : public Simulation {
   void on_quorum_read(std::size_t machine, const Request& request, std::size_t key,
                       WriteId value) override {
     fresh_reads.on_read(machine, request, key, value);
+  }
+  void on_inherited_ack(std::size_t machine, WriteId id, Time asked) override {
+    on_acked(ledger.machine_of(id), id, values.on_ack(machine, asked));
+  }
+  void on_inherited_read(std::size_t machine, const Request& request, std::size_t key,
+                         WriteId value) override {
+    if (values.owes_fresh_read(machine, request.asked)) on_quorum_read(machine, request, key, value);
+  }
+  void on_failed(std::size_t machine, Time asked, std::string_view how) override {
+    values.on_failed(machine, asked, how);
   }
 
   std::string name_of(std::size_t machine) const override;

@@ -132,7 +132,10 @@ void Application::on_change() {
   socket.consume(socket.input().size());
   take_replies();
   if (!connection_ || socket.why_no_input() == -EAGAIN) return;
-  if (socket.was_accepted()) simulation_.trace(machine_, name() + " is disconnected");
+  if (socket.was_accepted()) {
+    simulation_.trace(machine_, name() + " is disconnected");
+    simulation_.on_failed(machine_, simulation_.scheduler.now(), "disconnected");
+  }
   if (promises_.stays) {
     const std::deque<Request>& unanswered = connection_->unanswered;
     simulation_.fail(machine_, "I16",
@@ -160,6 +163,7 @@ void Application::take_replies() {
     if (simulation_.verbose()) simulation_.say(machine_, line());
     if (!fits(request, reply))
       simulation_.fail(machine_, "I7", "no reply to this request: " + line());
+    if (reply.is_error()) simulation_.on_failed(machine_, request.asked, reply.text);
     connection_->losses.on_reply(request, reply, connection_->received - rest.size());
     if (!goes_on(request, reply)) return reconnect(reply.is_error() ? ms(200) : us(200));
     unanswered.pop_front();

@@ -11,6 +11,7 @@ constexpr std::size_t kChasingReadsMax = 3;
 }  // namespace
 
 std::vector<Request> Chaser::greet(Request first) {
+  if (!promises_.quorum) return {std::move(first)};
   return {std::move(first), {Request::Kind::kSetting, {}, {"AZIMUTH", "DURABILITY", "quorum"}}};
 }
 
@@ -28,7 +29,8 @@ bool Chaser::fits(const Request& request, const resp::Value& reply) {
   if (request.kind == Request::Kind::kSetting) return reply.is_status("OK");
   const std::size_t key = request.steps[0].key;
   const std::optional<WriteId> value = reply.type == '_' ? 0 : write_of(key, reply.text);
-  if (value) simulation_.on_quorum_read(machine_, request, key, *value);
+  if (value && promises_.quorum) simulation_.on_quorum_read(machine_, request, key, *value);
+  if (value && !promises_.quorum) simulation_.on_inherited_read(machine_, request, key, *value);
   return value.has_value();
 }
 

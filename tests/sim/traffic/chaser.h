@@ -11,8 +11,9 @@ namespace azimuth::sim {
 
 class Chaser final : public Application {
  public:
-  Chaser(Simulation& simulation, Traffic& traffic, std::size_t machine)
-      : Application(simulation, traffic, {.quorum = true, .machine = machine}) {}
+  // Without `asks_for_quorum`, the connection inherits its durability.
+  Chaser(Simulation& simulation, Traffic& traffic, std::size_t machine, bool asks_for_quorum)
+      : Application(simulation, traffic, {.quorum = asks_for_quorum, .machine = machine}) {}
 
   // Reads the key of that write, unless the client is disconnected or already awaits some replies.
   void chase(WriteId id);

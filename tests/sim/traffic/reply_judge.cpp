@@ -112,7 +112,7 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
     return request.kind == Request::Kind::kExec && is_from_obstacle(simulation_, reply.text);
   }
   if (step.write != 0) {
-    if (reply.is_status("OK")) take_ack(step);
+    if (reply.is_status("OK")) take_ack(request, step);
     return reply.is_status("OK");
   }
   const std::optional<WriteId> value = reply.type == '_' ? 0 : write_of(step.key, reply.text);
@@ -126,7 +126,11 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
     simulation_.history.on_read(machine_, promises_.session, step.key, *value, request.asked);
-    if (promises_.quorum) simulation_.on_quorum_read(machine_, request, step.key, *value);
+    if (promises_.quorum) {
+      simulation_.on_quorum_read(machine_, request, step.key, *value);
+    } else if (!has_dawdled_) {
+      simulation_.on_inherited_read(machine_, request, step.key, *value);
+    }
     if (const std::optional<Time> within = simulation_.follows_within(machine_, request.asked))
       check_bound(*within);
   } else {
@@ -139,10 +143,14 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   return true;
 }
 
-void ReplyJudge::take_ack(const Step& step) {
+void ReplyJudge::take_ack(const Request& request, const Step& step) {
   Ledger& ledger = simulation_.ledger;
   if (!ledger.on_acked(machine_, step.write)) return;
-  simulation_.on_acked(ledger.machine_of(step.write), step.write, promises_.quorum);
+  if (promises_.quorum || has_dawdled_) {
+    simulation_.on_acked(ledger.machine_of(step.write), step.write, promises_.quorum);
+  } else {
+    simulation_.on_inherited_ack(machine_, step.write, request.asked);
+  }
   simulation_.history.on_acked_at(machine_, step.write);
   if (promises_.bound_ms == 0) simulation_.history.on_acked(promises_.session, step.write);
   order_.on_acked(simulation_, machine_, step);

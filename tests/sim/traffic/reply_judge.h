@@ -53,6 +53,9 @@ class ReplyJudge {
 
   // Call before `request` is sent. `alone` is true if all earlier requests have been answered.
   void on_request(const Request& request, bool alone);
+  // Call when the client begins to read its replies late. A guarantee that it inherits is then no
+  // longer checked on this connection, since it would be held against a later state of the cluster.
+  void on_dawdling() { has_dawdled_ = true; }
   // This and the functions below return false if `reply` is not a possible reply to `request`.
   bool on_reply(const Request& request, const resp::Value& reply);
 
@@ -60,7 +63,7 @@ class ReplyJudge {
   bool fits(const Request& request, const resp::Value& reply);
   bool take_error(const Request& request, std::string_view error);
   bool take_step(const Request& request, const Step& step, const resp::Value& reply);
-  void take_ack(const Step& step);
+  void take_ack(const Request& request, const Step& step);
   void take_notice();
 
   Simulation& simulation_;
@@ -72,6 +75,7 @@ class ReplyJudge {
   // a write was unanswered. If this is before Simulation::kept_until, the client has seen nothing
   // that a failover could lose.
   Time active_at_ = 0;
+  bool has_dawdled_ = false;
 };
 
 }  // namespace azimuth::sim

@@ -69,6 +69,7 @@ void Session::act() {
 void Session::read_late(std::size_t replies, bool ever) {
   const Time how_long = simulation_.random.between(ms(100), seconds_of(3));
   simulation_.trace(machine_, name() + " does not read " + std::to_string(replies) + " replies");
+  judge_->on_dawdling();
   connection_->deaf_until = simulation_.scheduler.now() + how_long;
   later(how_long, [this, ever] { ever ? on_change() : reconnect(); });
   if (!ever) watch_memory(simulation_, machine_, connection_->deaf_until);

@@ -1,11 +1,13 @@
 // Simulated clients that only write, at a steady rate, and never wait for a reply before the next
-// write. Each node has two such clients, one with AZIMUTH DURABILITY `async` and one with `quorum`.
+// write. Each node has three such clients: one with AZIMUTH DURABILITY `async`, one with `quorum`,
+// and one that inherits its durability.
 // Owned by one simulation.
 #pragma once
 
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -27,19 +29,28 @@ class Writers {
 
   // Sends one write through the azimuth on `machine`. `bytes` is its size in the replication
   // stream. A write that is refused or lost is not retried.
-  void write(std::size_t machine, bool quorum, std::uint64_t bytes);
+  void write(std::size_t machine, bool quorum, std::uint64_t bytes) {
+    send({machine, quorum}, bytes);
+  }
+  void write_inheriting(std::size_t machine, std::uint64_t bytes) {
+    send({machine, std::nullopt}, bytes);
+  }
 
  private:
+  struct Sent {
+    WriteId id = 0;  // 0 stands for the AZIMUTH DURABILITY command that opens the connection
+    Time at = 0;
+  };
   struct Connection {
     ~Connection() { socket->close(); }
     std::shared_ptr<Socket> socket;
     std::string input, output;
-    // The writes that await a reply, oldest first. An entry of 0 stands for the AZIMUTH DURABILITY
-    // command that opens the connection.
-    std::deque<WriteId> unanswered;
+    std::deque<Sent> unanswered;  // oldest first
   };
-  using Key = std::pair<std::size_t, bool>;  // the machine, and whether writes are `quorum`
+  // The machine, and whether the client asks for `quorum`, if it asks for a durability at all.
+  using Key = std::pair<std::size_t, std::optional<bool>>;
 
+  void send(Key key, std::uint64_t bytes);
   void serve(Key key);
 
   Simulation& simulation_;
