@@ -269,6 +269,7 @@ void Control::make_group(Membership membership) {
   wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),
                                           std::move(hooks));
   group_ = &wiring_->group();
+  serve_join();
   // Kubernetes soon gives a pod's address to another pod, and the pods find each other by name.
   if (settings_->cluster->stateful_set.empty())
     addresses_ = std::make_unique<SavedAddresses>(*group_, *settings_->cluster);

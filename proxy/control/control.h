@@ -111,6 +111,8 @@ class Control {
   backup::Surroundings surroundings();
 
   // control_join.cpp
+  // Takes the questions of `azimuth join` from those that `wiring_` answers.
+  void serve_join();
   std::string answer_join(std::string_view bytes) const;
 
   // control_reload.cpp

@@ -5,6 +5,7 @@
 
 #include "health/operations/join_question.h"
 #include "proxy/control/control.h"
+#include "proxy/data/process.h"
 
 namespace azimuth {
 namespace {
@@ -14,6 +15,16 @@ constexpr const char* kEnabledBackupTimer =
     "/etc/systemd/system/timers.target.wants/azimuth-backup.timer";
 
 }  // namespace
+
+void Control::serve_join() {
+  auto& answer = process_.shared_config.answer;
+  const auto of_join = process_.posted(
+      [this](const std::string& question, const auto& take) { take(answer_join(question)); });
+  answer = [of_join, of_group = answer](const std::string& question, const auto& take) {
+    if (joining::is_question(question)) return of_join(question, take);
+    of_group(question, take);
+  };
+}
 
 std::string Control::answer_join(std::string_view bytes) const {
   const std::optional<joining::Question> question = joining::decode_question(bytes);
