@@ -280,6 +280,9 @@ def helm_changes_the_durability_only_when_its_value_changes(stage: Any) -> None:
         release.install(image="azimuth:previous" if stage.options.previous else "azimuth:latest", durability="quorum",
                         settings=["listen.1.address=127.0.0.1:8380"])
         release.chart = CHART
+        if stage.options.previous:
+            release.upgrade()
+            assert levels() == {"quorum"}, "the new chart with the earlier image"
         release.upgrade(image="azimuth:next")
         assert levels() == {"quorum"}
 
