@@ -1,5 +1,5 @@
 """Tests the status page in Chromium. `--screenshots DIR` saves pictures of the page in the light and dark themes."""
-# load: 45 s, 25 % of a core
+# load: 55 s, 25 % of a core
 import atexit
 import contextlib
 import functools
@@ -147,6 +147,7 @@ def the_durability_releases_backup_and_certificates_are_shown(stage):
             odd.start()
             page.wait_text("#setup", f"async at {odd.id}; quorum at")
             page.wait_text("#setup", f"listen.1 at {odd.id} expires first")
+            page.wait_text(card(odd), "in sync")
             photograph(stage, page, "setup")
             assert_fits_a_phone(stage, page, "setup-phone")
 

@@ -53,6 +53,12 @@ function inlet(card) {
   return h('p', { class: 'inlet' }, parts.length > 0 && h('span', {}, parts));
 }
 
+/** @type {(card: Card) => Child} */
+function proxyFacts({release, load, cpu_percent: percent}) {
+  const cpu = load && `CPU ${Math.round(percent ?? 0)}%`;
+  return release ? [isolated(`azimuth ${release}`), cpu && `, ${cpu}`] : cpu && `proxy ${cpu}`;
+}
+
 /** @type {(card: Card, self: string) => Element} */
 function node(card, self) {
   return h(
@@ -64,8 +70,8 @@ function node(card, self) {
           dotted(
               card.id === self && 'This node', card.slots && `Slots ${card.slots}`,
               'shard' in card && card.zone && isolated(card.zone),
-              card.server && isolated(card.server), card.release && isolated(`azimuth ${card.release}`),
-              card.load && `proxy CPU ${Math.round(card.cpu_percent ?? 0)}%`)),
+              card.server && isolated(card.server),
+              proxyFacts(card))),
         card.redis && usage(card.redis), card.load && traffic(card.load),
         card.note && h('p', {class: 'note'}, prose(card.note))));
 }

@@ -17,7 +17,7 @@ const sentence = (text) => prose(text.replace(/^[a-z]+\b(?![.:])/, (word) => wor
 // The first clause of advice is the step to take. Further clauses say what follows, or what to do if it fails.
 /** @type {(text: string) => Child} */
 const clauses = (text) => text.replace(/ \((with systemd: `[^`]+`)\)(?=;|$)/, '; $1')
-  .split(/; (?=if |with systemd|then |until |or, )|(?<=\.) (?=Before |Then )/).map((each) => h('p', {}, sentence(each)));
+  .split(/; (?=if |with systemd|then |until |or, )|(?<=\.) (?=Before |Then |If it is meant)/).map((each) => h('p', {}, sentence(each)));
 
 /** @type {(each: Notice, label: string) => Element} */
 function notice(each, label) {
