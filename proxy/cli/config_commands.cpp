@@ -127,7 +127,9 @@ void add_config_commands(Commands& commands) {
   Command& config = commands.add("config", "Show or change the settings of the whole cluster");
   config.examples = {"config  # each setting, and where its value comes from",
                      "config set durability quorum", "config unset prefer"};
-  config.notes = "`azimuth run --print-defaults` explains every setting.";
+  config.notes =
+      "Without a command, it does the same as `azimuth config show`.\n"
+      "`azimuth run --print-defaults` explains every setting.";
   config.advice = {
       {{"get", "list", "ls"}, "To see the cluster's settings: azimuth config"},
       {{"edit", "change"}, "Did you mean: azimuth config set"},

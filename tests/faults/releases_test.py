@@ -849,7 +849,7 @@ def release_without_values(stage: Stage) -> str:
 
 
 def told_of(node: ClusterNode, finding: str) -> str:
-    return " ".join(each["text"] for each in node.status()["findings"] if each["name"] == finding)
+    return " ".join(each["text"] for each in node.status().get("findings", []) if each["name"] == finding)
 
 
 @only_azimuth
@@ -863,7 +863,9 @@ def a_node_that_ignores_the_clusters_values_is_named_and_loses_none_as_the_prima
         cluster.lead_by(new.id)
         assert "runs an older azimuth" in config(old, code=1)
         assert "runs an older azimuth" in config(old, "set", "durability", "quorum", code=1)
-        assert f"ignores the cluster's values at {old.id}." in config_soon(new, "set", "durability", "quorum")
+        wait_until(lambda: "older azimuth" in config(new), what="the older node is noticed")
+        said = config_soon(new, "set", "durability", "quorum")
+        assert f"ignores the cluster's values at {old.id}." in said, said
         assert [durability_at(node) for node in cluster.nodes] == ["quorum", "quorum", "async"]
 
         cluster.lead_by(old.id)
@@ -891,18 +893,26 @@ def the_way_back_does_not_end_the_clusters_quorum_in_silence(stage: Stage) -> No
         for node in others:
             wait_until(lambda: first.id in told_of(node, "values_ignored"), what=f"{node.id} warns")
 
-        # These are the steps of "Nodes of 0.6.0" in settings.md.
-        cluster.listen = 'durability = "quorum"'
-        for node in (first, *others):
+        for node in others:
             restart(node, previous)
-            cluster.write(node, "k", "v")
-        assert [durability_at(node) for node in cluster.nodes] == ["quorum"] * 3
+        for node in cluster.nodes:
+            wait_until(lambda: "durability=quorum" in command_line(node, "status").stdout, what=f"{node.id} says so")
+            assert durability_at(node) == "async"
 
-        cluster.listen = ""
         for node in primary_last(cluster):
             restart(node, stage.binary)
-        cluster.wait_whole()
         assert [setting_at(node, "listen.durability")["value"] for node in cluster.nodes] == ["quorum"] * 3
+
+        # These are the steps of "Nodes of 0.6.0" in settings.md.
+        cluster.listen = 'durability = "quorum"'
+        for node in primary_last(cluster):
+            restart(node, stage.binary)
+        config_soon(cluster.nodes[0], "unset", "durability")
+        for node in primary_last(cluster):
+            restart(node, previous)
+        for node in cluster.nodes:
+            cluster.write(node, "k", "v")
+            assert durability_at(node) == "quorum" and "durability=quorum" not in command_line(node, "status").stdout
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -1,6 +1,8 @@
 // The text of `azimuth history`, and its JSON.
 #include "proxy/control/admin/history_text.h"
 
+#include "health/history/account.h"
+#include "health/history/facts.h"
 #include "tests/catch.h"
 
 namespace azimuth::history_text_test {
@@ -22,6 +24,25 @@ TEST_CASE("the history's text has long pauses in full, and status names the last
   CHECK(history_since(document, kNightMs + 1)["records"].size() == 1);
   CHECK(history_document(report, 1) == document);
   CHECK(last_change_line(Json()).empty());
+}
+
+TEST_CASE("changed values stand among the changes of members, and the longest fits into a fact") {
+  history::FactSet facts;
+  const auto state = [&](const auto& fact) {
+    REQUIRE(to_wire(fact).size() <= history::kFactBodyBytesMax);
+    facts.add({fact.kTopic, fact.key(), fact.unix_ms, to_wire(fact)});
+  };
+  state(history::ValueChanged{1, kNightMs, "listen.durability", "\"quorum\"", "ann@app at a"});
+  state(history::MembersChanged{1, kNightMs + 1000, "b was removed"});
+  state(history::ValueChanged{1, kNightMs + 2000, "cluster.prefer"});
+  CHECK(history_text(history_document(history::account_of(facts))) ==
+        "2027-01-02T03:12:00Z  listen.durability was set to quorum\n"
+        "    cause          ann@app at a asked for it\n"
+        "2027-01-02T03:12:01Z  b was removed\n"
+        "2027-01-02T03:12:02Z  cluster.prefer was unset\n");
+  const std::string endless(1000, 'x');
+  state(history::ValueChanged{UINT64_MAX, history::kUnixMsMax, endless, endless, endless});
+  CHECK(history::account_of(facts).records.back().title.ends_with("x..."));
 }
 
 TEST_CASE("the history's JSON has the time in doubt only if it is known") {

@@ -1,9 +1,12 @@
 #include "proxy/control/admin/config_text.h"
 
 #include <cstddef>
+#include <cstdint>
+#include <map>
 #include <utility>
 #include <vector>
 
+#include "conf/limits.h"
 #include "health/base/why.h"
 
 namespace azimuth {
@@ -12,8 +15,16 @@ namespace {
 // A longer value, such as a list of patterns, would push the last column off the screen.
 constexpr std::size_t kValueColumnBytesMax = 32;
 
-std::string shown_value(const Json& object) {
-  return member(object, "value").is_null() ? "(unset)" : text_of(object, "value");
+// `object` is the setting `key`, or one of its overrides. A size gets a unit if that is exact.
+std::string shown_value(const std::string& key, const Json& object) {
+  const Json& value = member(object, "value");
+  if (value.is_null()) return "unset";
+  if (key.find("_bytes") != std::string::npos && value.is_number_unsigned() && value != 0) {
+    const auto bytes = value.get<std::uint64_t>();
+    if (bytes % kMiB == 0) return std::to_string(bytes / kMiB) + " MiB";
+    if (bytes % kKiB == 0) return std::to_string(bytes / kKiB) + " KiB";
+  }
+  return text_of(object, "value");
 }
 
 std::string override_place(const Json& entry) {
@@ -48,15 +59,23 @@ std::string notes_on_nodes(const Json& document) {
   return text;
 }
 
-std::string note_on_skipping(const Json& setting) {
-  const std::vector<std::string> nodes = texts_of(setting, "skipped_by");
-  if (nodes.empty()) return {};
-  return "\nThe cluster's " + text_of(setting, "key") + " is not used at " + listed(nodes) +
-         ", where it does not fit the own settings or the release.\n";
+// Says which nodes cannot use the cluster's values of `keys`.
+std::string notes_on_skipping(const Json& document, const std::vector<std::string>& keys) {
+  std::map<std::string, std::vector<std::string>> keys_by_node;
+  for (const std::string& key : keys) {
+    for (const std::string& node : texts_of(setting_named(document, key), "skipped_by"))
+      keys_by_node[node].push_back(key);
+  }
+  std::string text;
+  for (const auto& [node, skipped] : keys_by_node) {
+    text += "\n" + node + " does not use the cluster's " + listed(skipped) +
+            ".\nIts own settings or its release do not allow that.\n";
+  }
+  return text;
 }
 
 std::string change_line(const std::string& key, const Json& before, const Json& after) {
-  const std::string was = shown_value(before), is = shown_value(after);
+  const std::string was = shown_value(key, before), is = shown_value(key, after);
   const std::string source = text_of(after, "source");
   const std::string line =
       key + " is " + (was == is ? "" : "now ") + is + (source == "default" ? ", the default" : "");
@@ -70,7 +89,8 @@ std::string change_line(const std::string& key, const Json& before, const Json& 
 
 std::string config_text(const Json& document) {
   TableRows rows = {{"SETTING", "VALUE", "FROM"}};
-  std::string long_values, skipped;
+  std::vector<std::string> keys;
+  std::string long_values;
   int marks = 0;
   const auto add = [&](const std::string& name, std::string value, const std::string& from) {
     if (value.size() > kValueColumnBytesMax) {
@@ -81,39 +101,40 @@ std::string config_text(const Json& document) {
   };
   bool is_overridden = false;
   for (const Json& setting : member(document, "settings")) {
-    add(text_of(setting, "key"), shown_value(setting), source_in_words(setting));
-    skipped += note_on_skipping(setting);
+    const std::string& key = keys.emplace_back(text_of(setting, "key"));
+    add(key, shown_value(key, setting), source_in_words(setting));
     for (const Json& each : member(setting, "overrides")) {
-      add("  at " + override_place(each), shown_value(each),
+      add("  at " + override_place(each), shown_value(key, each),
           "own settings: " + text_of(each, "setting"));
       is_overridden = true;
     }
   }
   const char* const advice =
       "\nA node's own settings win. To follow the cluster, delete the setting there, and reload.\n";
-  return in_columns(rows) + long_values + (is_overridden ? advice : "") + skipped +
-         notes_on_nodes(document);
+  return in_columns(rows) + long_values + (is_overridden ? advice : "") +
+         notes_on_skipping(document, keys) + notes_on_nodes(document);
 }
 
 std::string config_change_text(const ClusterValues& change, const Json& before, const Json& after) {
-  std::string text, skipped;
+  std::vector<std::string> keys;
+  std::string text;
   TableRows overrides = {{"  AT", "KEEPS", "DELETE"}};
   for (const auto& [key, value] : change) {
     const Json& setting = setting_named(after, key);
     text += change_line(key, setting_named(before, key), setting);
-    skipped += note_on_skipping(setting);
+    keys.push_back(key);
     for (const Json& each : member(setting, "overrides")) {
       overrides.push_back(
-          {"  " + override_place(each), shown_value(each), text_of(each, "setting")});
+          {"  " + override_place(each), shown_value(key, each), text_of(each, "setting")});
     }
   }
-  for (const std::string& each : texts_of(after, "remarks")) text += each + "\n";
+  for (const std::string& each : texts_of(after, "remarks")) text += "note: " + each + "\n";
   if (overrides.size() > 1) {
     text +=
         "\nOwn settings override this change:\n" + in_columns(overrides) +
         "Delete each from that node's file, flags or environment. A file needs only a reload.\n";
   }
-  return text + skipped + notes_on_nodes(after);
+  return text + notes_on_skipping(after, keys) + notes_on_nodes(after);
 }
 
 }  // namespace azimuth
