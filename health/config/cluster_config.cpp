@@ -572,6 +572,11 @@ bool ClusterConfig::members_differ() const {
 
 std::vector<Note> ClusterConfig::notes(Instant now) const {
   std::vector<Note> notes = leads() ? group_notes(now) : notice_ ? notice_->notes : own_notes();
+  // A member of 0.6.0 says that its Redis refuses kQuorumMarker. This release has a finding for
+  // that.
+  std::erase_if(notes, [](const Note& note) {
+    return note.text.find(kQuorumMarker.substr(0, kNameShownBytesMax)) != std::string::npos;
+  });
   for (Note& each : notes) each.text = for_operators(std::move(each.text));
   add_files_notes(notes);
   if (!settings_.keeps_record && sight_.members_differ) {

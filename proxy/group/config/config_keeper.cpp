@@ -38,7 +38,6 @@ ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const Stat
                   machine_->reseal();
                   turns_.run();
                 })},
-      initial_(settings.cluster->initial_durability),
       file_(file),
       messenger_(messenger),
       redis_(redis),
@@ -56,7 +55,6 @@ Outcome ConfigKeeper::open() {
   // Encrypt the passwords again, since the cluster key may have changed while the node was down.
   if (!store->passwords.empty()) store->rewrite();
   machine_ = std::make_unique<config::ClusterConfig>(settings_, std::move(*store));
-  machine_->set_initial(initial_);
   return Done{};
 }
 

@@ -72,7 +72,8 @@ class ConfigKeeper {
   // timeout is `within`. That timeout is extended by three times the longest lease if the request
   // commits a client's change, or aligns the members' settings. A change of values gets 3 s more.
   void request(config::Request request, Duration within, TakeVerdict take);
-  // Takes cluster.initial_durability from `settings`. Call after each reload.
+  // Takes cluster.initial_durability from `settings`. Call between open() and start(), and after
+  // each reload.
   void set_settings(const Settings& settings);
   // Call once all workers use the values of this values_version(). Until then the local Redis is
   // not promoted, and the node does not confirm the change.
@@ -126,7 +127,6 @@ class ConfigKeeper {
   void disconnect();
 
   config::Settings settings_;
-  const InitialDurability initial_;  // as the node has started with
   const StateFile& file_;
   Messenger& messenger_;
   MemberRedis& redis_;
