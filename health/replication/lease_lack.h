@@ -7,12 +7,15 @@
 
 #include <cstdint>
 #include <deque>
-#include <string>
 
 #include "conf/instant.h"
-#include "health/operations/findings.h"
+#include "health/replication/read_leases.h"
 
 namespace azimuth {
+
+inline constexpr Duration kLeaseLackWindow = seconds(15);
+// With a longer round trip, a lease ends before the next one arrives.
+inline constexpr Duration kLeaseRoundTripMax = kReadLeaseLasts - kReadLeaseRenewal;
 
 struct LeaseLack {
   enum class Cause : std::uint8_t {
@@ -27,10 +30,6 @@ struct LeaseLack {
   explicit operator bool() const { return cause != Cause::kNone; }
 };
 
-inline constexpr const char* kLeaseLackFinding = "no_read_lease";
-// Warns of the `lack` of the member `node`. `lack` must have a cause.
-Finding lease_lack_finding(const std::string& node, const LeaseLack& lack);
-
 class LeaseLackWatch {
  public:
   // Call whenever HeldLease::until may have changed. A new `epoch` forgets the past.
@@ -38,7 +37,7 @@ class LeaseLackWatch {
   // Call when the leader answers the question sent at `asked`, before the call of on_lease().
   void on_answer(Instant now, Instant asked);
 
-  // Has a cause once the lease was lacking for over half of the last 15 seconds. It keeps one until
+  // Has a cause once the lease was lacking for over half of kLeaseLackWindow. It keeps one until
   // that share is down to a third, so that a replica at the limit does not flap.
   LeaseLack lack(Instant now) const;
 

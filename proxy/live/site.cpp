@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "health/base/received_text.h"
+#include "health/operations/lease_lack_finding.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/network/messenger.h"

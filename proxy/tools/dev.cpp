@@ -267,13 +267,13 @@ class Dev {
   // unchanged one, which must not undo `azimuth config set`.
   void await_durability() {
     const Instant deadline = clock_now() + kDurabilityChangesWithin;
-    while (!exit_code_ && !has_durability(zones_, options_.durability) && goes_on()) {
-      if (clock_now() < deadline) continue;
-      const std::string wanted(name_of(kInitialDurabilityNames, options_.durability));
-      return say("the cluster in " + directory_ + " has kept a durability other than " + wanted +
-                 "; to change it: azimuth config set durability " + wanted +
-                 " --addr 127.0.0.1:" + std::to_string(zones_[0]->admin_port));
+    while (clock_now() < deadline) {
+      if (has_durability(zones_, options_.durability) || !goes_on()) return;
     }
+    const std::string wanted(name_of(kInitialDurabilityNames, options_.durability));
+    say("the cluster in " + directory_ + " has kept a durability other than " + wanted +
+        "; to change it: azimuth config set durability " + wanted +
+        " --addr 127.0.0.1:" + std::to_string(zones_[0]->admin_port));
   }
 
   void watch() {

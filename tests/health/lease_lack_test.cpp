@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "health/replication/read_leases.h"
+#include "health/operations/lease_lack_finding.h"
 #include "tests/catch.h"
 
 namespace azimuth::lease_lack_test {

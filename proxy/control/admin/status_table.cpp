@@ -7,6 +7,7 @@
 
 #include "conf/text.h"
 #include "conf/units.h"
+#include "health/operations/lease_lack_finding.h"
 #include "health/replication/back_pressure.h"
 #include "health/replication/catch_up.h"
 #include "proxy/control/admin/history_text.h"
