@@ -98,8 +98,7 @@ bool Store::read_frame(std::string_view payload, const Cipher& cipher) {
   for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
     if (auto password = cipher.open(in.text(payload.size()))) passwords.push_back(*password);
   }
-  initial.reset();
-  if (!in.at_end()) Decoder{in}(initial.emplace());
+  initial = from_wire<InitialMemory>(in);
   return in.ok();
 }
 

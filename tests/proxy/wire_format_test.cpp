@@ -433,6 +433,29 @@ TEST_CASE("the messages about users and settings keep their bytes") {
   pin_value("config.verdict", verdict, decode_verdict);
 }
 
+TEST_CASE("the cluster's values keep their bytes") {
+  using namespace config;
+  const auto question = [](Values v) {
+    config::Question asked{config::Question::Kind::kRequest};
+    asked.request.values = ValuesChange{{{v.text(), v.text()}}, v.text()};
+    asked.request.initial = InitialChange{v.n(), v.n()};
+    return asked;
+  };
+  const auto answer = [](Values v) {
+    return ValuesAnswer{{v.record_version(), {{v.text(), v.text()}}}, v.flag()};
+  };
+  const auto item = [](Values v) {
+    return RecordedValues{{{v.text(), v.text()}}, {v.n(), v.n()}, v.text(), v.n(), v.n(), v.n()};
+  };
+  pin_value("config.values.question", question, config::decode_question);
+  pin_value("config.values.answer", answer, decode_values_answer);
+  pin_value("config.values.item", item, [](std::string_view bytes) {
+    Record record;
+    record.put(values_name(), {std::string(bytes), {}, {}});
+    return std::optional(recorded_values(record));
+  });
+}
+
 TEST_CASE("the file cluster.config keeps its bytes") {
   pin("config.file", store_file, recode_store);
   // Test a frame's payload on its own, too. Each damaged payload gets a correct hash, because the
