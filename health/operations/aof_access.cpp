@@ -27,6 +27,11 @@ std::string AofAccess::why_unreadable() const {
 }
 
 bool AofSizes::match() const {
+  // A Redis 7.0 that starts without files writes an empty base file, and does not count it.
+  constexpr std::uint64_t kEmptyBaseBytesMax = 256;
+  const std::uint64_t appended = found - found_base;
+  const bool has_uncounted_base = said_base == 0 && found_base <= kEmptyBaseBytesMax;
+  if (has_uncounted_base && appended >= said_before && appended <= said_after) return true;
   if (found > said_after) return false;
   if (found >= said_before) return true;
   return may_be_cut_at_load && found_base == said_base && said_before - found <= cut_max;

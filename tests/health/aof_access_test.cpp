@@ -34,6 +34,15 @@ TEST_CASE("An AOF has the size that Redis has counted, less a write that it has 
   CHECK_FALSE(sizes.match());
 }
 
+TEST_CASE("A new Redis need not count its empty base file") {
+  AofSizes sizes{.said_before = 208, .said_after = 208, .found = 297, .found_base = 89};
+  CHECK(sizes.match());
+  sizes.found = 298;
+  CHECK_FALSE(sizes.match());
+  sizes.found = 5208, sizes.found_base = 5000;
+  CHECK_FALSE(sizes.match());
+}
+
 TEST_CASE("The advice for an unreadable AOF fits the way in which the node runs") {
   for (const State state : {State::kUnknown, State::kOff, State::kReadable})
     CHECK_FALSE(aof_unreadable("127.0.0.1:6379", {state}, {}).has_value());
