@@ -139,6 +139,71 @@ TEST_CASE("a stream that has noted async writes waits at the gate, and no other 
   }
 }
 
+TEST_CASE("I3: a stream that has missed the change to quorum gets no reply before the voters") {
+  RedisServer redis;
+  Group group(redis.address());
+  const std::atomic<std::uint64_t> syncs{0};
+  const auto asker = std::make_shared<PositionAsker>(
+      &group.loop.loop, redis.address(), kAskProcessAndOffset, syncs, [] {
+        return PositionAsker::Access{{}, "", "", 60'000};
+      });
+  std::optional<std::uint64_t> awaited;
+  QuorumRule& rule = group.relays.quorum_rule();
+  rule = {true, 3'600'000, [&](const SocketAddress&) { return asker; }, [] {},
+          [&](std::uint64_t offset) { awaited = offset; }};
+  bool gate_wanted = false;
+  group.lease.async.set_hooks({[&](std::uint64_t, const std::string&) { gate_wanted = true; }});
+  group.lease.async.close(kEpoch);
+  group.lease.safe.set({kEpoch - 1, UINT64_MAX});
+  User stale, other;
+  group.open(stale);
+  group.open(other);
+  REQUIRE(group.loop.until([&] { return stale.opens == 1; }));
+  stale.stream->note(kInheritsAsyncNote);
+  stale.say(bulk_command({"INCR", "n"}));
+  REQUIRE(group.loop.until([&] { return awaited.has_value(); }));
+  // Each round trip of the other stream also makes the relays judge again.
+  const auto run_a_turn = [&] {
+    other.heard.clear();
+    other.say(bulk_command({"EXISTS", "n"}));
+    REQUIRE(group.loop.until([&] { return other.heard == ":1\r\n"; }));
+  };
+  run_a_turn();
+  CHECK(stale.heard.empty());
+  CHECK_FALSE(gate_wanted);
+  SECTION("also a reply of many pieces passes once they have it") {
+    const std::string large(1'000'000, 'x');
+    stale.say(bulk_command({"ECHO", large}));
+    group.lease.safe.set({kEpoch, *awaited});
+    const std::string expected = ":1\r\n$1000000\r\n" + large + "\r\n";
+    REQUIRE(group.loop.until([&] { return stale.heard.size() >= expected.size(); }));
+    CHECK((stale.heard == expected));
+  }
+  SECTION("the write is uncertain if they are too late") {
+    rule.timeout_ms = 0;
+    run_a_turn();
+    REQUIRE(group.loop.until([&] { return stale.ends == 1; }));
+    CHECK(stale.heard.empty());
+    CHECK(stale.delivered == bulk_command({"INCR", "n"}).size());
+  }
+  SECTION("or if the lease ends") {
+    group.relays.refuse(StreamKind::kCommands, kEpoch);
+    REQUIRE(group.loop.until([&] { return stale.ends == 1; }));
+    CHECK(stale.heard.empty());
+  }
+  SECTION("back at async, its next write waits at the gate") {
+    group.lease.safe.set({kEpoch, *awaited});
+    run_a_turn();
+    REQUIRE(group.loop.until([&] { return stale.heard == ":1\r\n"; }));
+    rule.in_force = false;
+    stale.say(bulk_command({"DEL", "n"}));
+    REQUIRE(group.loop.until([&] { return gate_wanted; }));
+    run_a_turn();
+  }
+  group.relays.close();
+  asker->close();
+}
+
 TEST_CASE("I4: reads pass while this node's Redis is a replica in their epoch, without a lease") {
   RedisServer redis;
   Group group(redis.address());
