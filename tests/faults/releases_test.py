@@ -871,7 +871,7 @@ def a_node_that_ignores_the_clusters_values_is_named_and_loses_none_as_the_prima
         cluster.lead_by(old.id)
         said = config(new, "set", "durability", "async", code=1)
         assert "nothing was changed" in said and old.id in said, said
-        assert change(new, "ACL", "SETUSER", "app", "on") == "OK"
+        assert change(new, "ACL SETUSER app on") == "OK"
         cluster.write(new, "k", "v")
         assert durability_at(new) == "quorum"
 
