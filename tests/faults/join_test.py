@@ -193,7 +193,8 @@ def a_password_that_was_changed_beside_the_cluster_must_be_given(stage: Stage) -
         a.run("systemctl", "disable", "--now", "azimuth.service")
         assert a.ask("CONFIG", "SET", "requirepass", "n3w", port=6379, password="old") == "OK"
         (a.root / "etc/azimuth/redis.password").write_text("n3w\n")
-        restart(a)
+        a.run("systemctl", "restart", "azimuth.service")
+        writes(a, "n3w")
         refuses(b, "join", token, saying="lacks the present password of a.*--password-file")
         b.run("azimuth", "join", token, REDISCLI_AUTH="n3w")
         assert (b.root / "etc/azimuth/redis.password").read_text() == "n3w\n"
