@@ -1,12 +1,13 @@
 """Tests that open connections follow a change of durability and consistency, by a reload or by the cluster, and that
 a node which has missed the change to `quorum` acknowledges no write without one (I21)."""
-# load: 25 s, 40 % of a core
+# load: 20 s, 45 % of a core
 import contextlib
+import pathlib
 import signal
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from config_command import config_soon
+from config_command import config_soon, wait_value
 from splits import at_redis
 
 import harness
@@ -199,6 +200,22 @@ def a_sidecar_that_has_missed_the_change_to_quorum_acknowledges_nothing_without_
         wait_levels(plain, "quorum", "causal")
         assert plain.cmd("AZIMUTH", "DURABILITY", "async") == "OK"
         wait_until(is_answered_without_replicas, what="`async` is possible again")
+
+
+@only_azimuth
+def the_first_writes_of_a_new_sidecar_do_not_count_as_async(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        config_soon(cluster.wait_whole(), "set", "durability", "quorum")
+        wait_value(cluster.nodes, "listen.durability", "quorum")
+        cluster.switch_over(cluster.nodes[0])
+        primary = cluster.wait_whole()
+        record = pathlib.Path(primary.data_dir, "quorum.only")
+        on_record = f"{primary.status()['epoch']} "
+        wait_until(lambda: record.exists() and record.read_text().startswith(on_record), what="the epoch is on record")
+        for count in range(1, 5):  # about every second sidecar gets its write before it has the cluster's values
+            with cluster.add(f"s{count}", member=False).start().client() as client:
+                assert client.cmd("INCR", "n") == count
+        assert not primary.events("writes_without_quorum")
 
 
 if __name__ == "__main__":
