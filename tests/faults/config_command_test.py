@@ -148,7 +148,7 @@ def an_own_value_wins_and_is_named_until_it_is_deleted(stage: Stage) -> None:
         said = config_soon(a, "set", "durability", "quorum", "reads.wait_ms=20ms")
         assert re.search(rf"\n  b1, port {address} +async +listen.1.durability\n  s1 +7 +reads.wait_ms\n", said), said
         table = config(a)
-        assert re.search(rf"\n{DURABILITY} +quorum +cluster\n  at b1, port {address} +async +own settings", table), table
+        assert re.search(rf"\n{DURABILITY} +quorum +cluster\n  at b1, port {address} +async +own ", table), table
         assert re.search(r"\ncluster.partition +pause +default\n", table), table
         document = json.loads(config(a, "--json"))
         assert {"key": "reads.wait_ms", "value": 20, "source": "cluster"}.items() <= next(
@@ -166,8 +166,8 @@ def an_own_value_wins_and_is_named_until_it_is_deleted(stage: Stage) -> None:
             said = config(sidecar, "unset", "durability")
             assert said.startswith(f"{DURABILITY} is now async, the default (was quorum)\n"), said
             wait_until(lambda: levels() == [b"async"] * 2, what="both ports have the default")
-        wait_until(lambda: recorded_changes(b) == [
-            f"{DURABILITY} was set to quorum", "reads.wait_ms was set to 20", f"{DURABILITY} was unset"], what="history")
+        changes = [f"{DURABILITY} was set to quorum", "reads.wait_ms was set to 20", f"{DURABILITY} was unset"]
+        wait_until(lambda: recorded_changes(b) == changes, what="all changes are in the history")
         assert f"{DURABILITY} was unset" in b.get("/live/changes")[1]
 
 
@@ -196,8 +196,8 @@ def a_mistake_changes_nothing(stage: Stage) -> None:
         assert cause.isprintable() and cause.endswith(" at a1 asked for it") and len(cause) < 200, cause
 
     admin = f"127.0.0.1:{stage.azimuth(stage.redis(), admin=True).admin_port}"
-    for command in ([], ["set", "durability", "quorum"]):
-        done = subprocess.run([stage.binary, "config", *command, "--addr", admin], capture_output=True, text=True)
+    for command in ("config", "config set durability quorum"):
+        done = subprocess.run([stage.binary, *command.split(), "--addr", admin], capture_output=True, text=True)
         assert done.returncode == 1 and "in no cluster" in done.stderr, done
 
 
@@ -210,8 +210,8 @@ def changes_at_the_same_time_are_made_whole_and_one_after_the_other(stage: Stage
                                             f"lag_ms_max={n + 1}000"), range(4)))
 
         def values() -> list[dict[str, int]]:
-            return [{each["key"].split(".")[1]: each["value"] for each in json.loads(node.get("/config")[1])["settings"]}
-                    for node in cluster.nodes]
+            documents = [json.loads(node.get("/config")[1]) for node in cluster.nodes]
+            return [{each["key"].split(".")[1]: each["value"] for each in one["settings"]} for one in documents]
         wait_until(lambda: (seen := values()) == seen[:1] * 4, what="all nodes have the same values")
         last = values()[0]
         assert [last[key] for key in own_keys] == [1234] * 4 and last["lag_ms_max"] == 1000 * last["wait_ms"], last

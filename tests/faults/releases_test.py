@@ -865,7 +865,7 @@ def a_node_that_ignores_the_clusters_values_is_named_and_loses_none_as_the_prima
         assert "runs an older azimuth" in config(old, "set", "durability", "quorum", code=1)
         wait_until(lambda: "older azimuth" in config(new), what="the older node is noticed")
         said = config_soon(new, "set", "durability", "quorum")
-        assert f"ignores the cluster's values at {old.id}." in said, said
+        assert f"0.6.0 or older: {old.id}\n" in said and "Upgrade such a node" in said, said
         assert [durability_at(node) for node in cluster.nodes] == ["quorum", "quorum", "async"]
 
         cluster.lead_by(old.id)

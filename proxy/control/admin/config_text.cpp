@@ -12,6 +12,8 @@
 namespace azimuth {
 namespace {
 
+constexpr const char* kOlderNodeAdvice =
+    "Upgrade such a node, or write the values in its own file.\n";
 // A longer value, such as a list of patterns, would push the last column off the screen.
 constexpr std::size_t kValueColumnBytesMax = 32;
 
@@ -45,13 +47,9 @@ const Json& setting_named(const Json& document, const std::string& key) {
   return nothing;
 }
 
-// Returns a paragraph for each group of nodes that may not follow the cluster.
-std::string notes_on_nodes(const Json& document) {
+// Says whose overrides `document` lacks.
+std::string notes_on_unknown(const Json& document) {
   std::string text;
-  if (const auto older = texts_of(document, "ignored_by"); !older.empty()) {
-    text += "\nAn older azimuth ignores the cluster's values at " + listed(older) +
-            ".\nUpgrade there, or write the values in the settings file.\n";
-  }
   if (const auto silent = texts_of(document, "unknown"); !silent.empty())
     text += "\nOverrides at " + listed(silent) + " are not listed, for lack of news from there.\n";
   if (!is_true(document, "knows_client_nodes"))
@@ -109,10 +107,15 @@ std::string config_text(const Json& document) {
       is_overridden = true;
     }
   }
+  std::string notes = notes_on_skipping(document, keys);
+  if (const auto older = texts_of(document, "ignored_by"); !older.empty()) {
+    notes += "\nAn older azimuth ignores the cluster's values at " + listed(older) + ".\n" +
+             kOlderNodeAdvice;
+  }
   const char* const advice =
       "\nA node's own settings win. To follow the cluster, delete the setting there, and reload.\n";
-  return in_columns(rows) + long_values + (is_overridden ? advice : "") +
-         notes_on_skipping(document, keys) + notes_on_nodes(document);
+  return in_columns(rows) + long_values + (is_overridden ? advice : "") + notes +
+         notes_on_unknown(document);
 }
 
 std::string config_change_text(const ClusterValues& change, const Json& before, const Json& after) {
@@ -129,12 +132,14 @@ std::string config_change_text(const ClusterValues& change, const Json& before, 
     }
   }
   for (const std::string& each : texts_of(after, "remarks")) text += "note: " + each + "\n";
+  // The remarks name the older nodes.
+  if (!texts_of(after, "ignored_by").empty()) text += kOlderNodeAdvice;
   if (overrides.size() > 1) {
     text +=
         "\nOwn settings override this change:\n" + in_columns(overrides) +
         "Delete each from that node's file, flags or environment. A file needs only a reload.\n";
   }
-  return text + notes_on_skipping(after, keys) + notes_on_nodes(after);
+  return text + notes_on_skipping(after, keys) + notes_on_unknown(after);
 }
 
 }  // namespace azimuth
