@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "conf/cluster_values.h"
@@ -107,14 +108,16 @@ struct PortGroup {
   NodeIds overriding, following;  // the nodes that have a value of their own, and those without
 };
 
-PortGroup ports_with(const NodeSetups& setups, Durability durability) {
+// `counts` is asked with a node and the index of its port.
+PortGroup ports_with(const NodeSetups& setups, Durability durability,
+                     const std::function<bool(const NodeSetup&, std::size_t)>& counts) {
   PortGroup group;
   for (const auto& [id, node] : setups) {
     for (std::size_t i = 0; serves_clients(node) && i < node.ports.size(); ++i) {
       const PortSetup& port = node.ports[i];
       const std::string key = key_of_port(kDurabilityKey, i);
       if (port.protocol == Protocol::kSentinel || port.durability != durability) continue;
-      if (is_meant(node, key)) continue;
+      if (is_meant(node, key) || !counts(node, i)) continue;
       group.names.push_back(id + " (" + port.address + ")");
       group.nodes_by_word[key].push_back(id);
       add_once(node.own.contains(key) ? group.overriding : group.following, id);
@@ -124,9 +127,18 @@ PortGroup ports_with(const NodeSetups& setups, Durability durability) {
 }
 
 void find_weaker_ports(const NodeSetups& setups, const ClusterValues& values, Findings& all) {
-  const PortGroup weak = ports_with(setups, Durability::kAsync);
-  const PortGroup strong = ports_with(setups, Durability::kQuorum);
   const bool by_cluster = cluster_or_default(values, kDurabilityKey) == "\"quorum\"";
+  const PortGroup strong =
+      ports_with(setups, Durability::kQuorum, [](const NodeSetup&, std::size_t) { return true; });
+  // Adding a `quorum` port behind an `async` one offers clients a choice, and weakens nothing.
+  const auto is_weaker = [&](const NodeSetup& node, std::size_t index) {
+    if (by_cluster || strong.nodes_by_word.contains(key_of_port(kDurabilityKey, index)))
+      return true;
+    return std::ranges::none_of(std::span(node.ports).subspan(index), [](const PortSetup& port) {
+      return port.durability == Durability::kQuorum && port.protocol != Protocol::kSentinel;
+    });
+  };
+  const PortGroup weak = ports_with(setups, Durability::kAsync, is_weaker);
   if (weak.names.empty() || (!by_cluster && strong.names.empty())) return;
   std::vector<std::string> steps;
   if (!by_cluster) steps.emplace_back("run `azimuth config set durability quorum`");
@@ -139,8 +151,8 @@ void find_weaker_ports(const NodeSetups& setups, const ClusterValues& values, Fi
   const bool marks_strong = !by_cluster && strong.names.size() < weak.names.size();
   all.push_back(warning_of(
       "weaker_port", kDurabilityKey,
-      fmt::format("durability is `async` at {}, but `quorum` {}, so a failover can lose writes "
-                  "that were acknowledged there",
+      fmt::format("a failover can lose writes acknowledged at {}: durability is `async` there, but "
+                  "`quorum` {}",
                   some_of(weak.names),
                   by_cluster ? "in the cluster's settings" : "at " + some_of(strong.names)),
       joined(steps, "; ") + if_meant((marks_strong ? strong : weak).nodes_by_word)));

@@ -48,7 +48,7 @@ def differences_are_shown_at_every_member_until_they_are_mended(stage: Stage) ->
         edit(sidecar, '"quorum"', '"async"')
         edit(c, f"workers = {c.workers}", f"workers = {c.workers + 1}")
         wait_differences(voters, "weaker_port", "awaits_restart")
-        assert f"`async` at s1 (127.0.0.1:{sidecar.listen_port})" in differences(a)["weaker_port"]
+        assert f"acknowledged at s1 (127.0.0.1:{sidecar.listen_port})" in differences(a)["weaker_port"]
         assert '\nazimuth_setup_differences{finding="weaker_port"} 1\n' in a.get("/metrics")[1]
         doctor = subprocess.run([stage.binary, "doctor", "--json", "--addr", f"127.0.0.1:{a.admin_port}"],
                                 capture_output=True, timeout=60)

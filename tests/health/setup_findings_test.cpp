@@ -84,10 +84,10 @@ TEST_CASE("a port that acknowledges more weakly than others is found") {
   scene.set("abs", {kQuorum});
   scene.set("a", {"listen.1.address=10.0.0.1:26379", "listen.1.protocol=sentinel"});
   CHECK(scene.only("weaker_port") ==
-        "durability is `async` at c (10.0.0.1:6380), but `quorum` at a (10.0.0.1:6380), b "
-        "(10.0.0.1:6380) and s (10.0.0.1:6380), so a failover can lose writes that were "
-        "acknowledged there | run `azimuth config set durability quorum`. If it is meant, add to "
-        "cluster.meant_differences \"listen.0.durability\" at c");
+        "a failover can lose writes acknowledged at c (10.0.0.1:6380): durability is `async` "
+        "there, but `quorum` at a (10.0.0.1:6380), b (10.0.0.1:6380) and s (10.0.0.1:6380) | run "
+        "`azimuth config set durability quorum`. If it is meant, add to cluster.meant_differences "
+        "\"listen.0.durability\" at c");
   SECTION("the advice mends it") { scene.values[kDurabilityKey] = "\"quorum\""; }
   SECTION("it is meant") { scene.set("c", {meant("listen.0.durability")}); }
   SECTION("the node was removed") {
@@ -102,9 +102,10 @@ TEST_CASE("ports that override the cluster's quorum make one finding") {
   for (int i = 100; i < 400; ++i)
     scene.own["s" + std::to_string(i)] = {"listen.0.durability=async"};
   const std::string said = scene.only("weaker_port");
-  CHECK_THAT(said, Contains("298 more, but `quorum` in the cluster's settings") &&
-                       Contains("remove `durability = \"async\"` from the settings of a") &&
-                       Contains("\"listen.1.durability\" at a, b and c"));
+  CHECK_THAT(said,
+             Contains("298 more: durability is `async` there, but `quorum` in the cluster's") &&
+                 Contains("remove `durability = \"async\"` from the settings of a") &&
+                 Contains("\"listen.1.durability\" at a, b and c"));
   CHECK(said.size() < 600);
 }
 
@@ -114,6 +115,21 @@ TEST_CASE("one quorum port among async ones is the one to mark") {
   CHECK_THAT(scene.only("weaker_port"), Contains("\"listen.1.durability\" at a"));
   scene.set("a", {meant("listen.1.durability")});
   CHECK(scene.names().empty());
+}
+
+TEST_CASE("a quorum port that all nodes have added is no difference, but an added async one is") {
+  Scene scene;
+  scene.set("abcs", {"listen.1.address=10.0.0.1:6381"});
+  SECTION("quorum is added") {
+    scene.set("abcs", {"listen.1.durability=quorum"});
+    CHECK(scene.names().empty());
+    scene.set("a", {kQuorum});
+    CHECK_THAT(scene.only("weaker_port"), Contains("acknowledged at b (10.0.0.1:6380), c"));
+  }
+  SECTION("async is added") {
+    scene.set("abcs", {kQuorum});
+    CHECK_THAT(scene.only("weaker_port"), Contains("acknowledged at a (10.0.0.1:6381), b"));
+  }
 }
 
 TEST_CASE("members that differ in a key of the cluster get advice that makes them equal") {

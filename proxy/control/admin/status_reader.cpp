@@ -24,6 +24,7 @@ Reasons reasons_in(const Json& list) {
 Finding finding_in(const Json& object) {
   Finding found{Finding::Level::kProblem, text_of(object, "name"), text_of(object, "subject"),
                 text_of(object, "text"), text_of(object, "advice")};
+  if (found.advice == "-") found.advice.clear();  // a passed check has none
   for (const Finding::Level each : {Finding::Level::kOk, Finding::Level::kWarning}) {
     if (says(object, "level", each)) found.level = each;
   }
