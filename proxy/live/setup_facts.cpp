@@ -38,7 +38,7 @@ std::optional<SetupFact> durability_fact(const NodeSetups& setups) {
   }
   const bool is_quorum = with_async.empty();
   const std::string meaning =
-      is_quorum ? "writes wait for the replicas" : "a failover can lose the last writes";
+      is_quorum ? "writes wait for the replicas" : "writes do not wait for the replicas";
   return SetupFact{"Durability", is_quorum ? "quorum" : "async",
                    older.empty() ? meaning : "unknown at " + some_of(older) + " (older release)"};
 }

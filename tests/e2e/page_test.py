@@ -128,7 +128,7 @@ def the_durability_releases_backup_and_certificates_are_shown(stage):
         primary = cluster.wait_whole()
         viewer, odd = [node for node in cluster.nodes if node is not primary]
         with page_at(viewer.admin_port) as page:
-            page.wait_text("#setup", "a failover can lose the last writes")
+            page.wait_text("#setup", "writes do not wait for the replicas")
             page.wait_text("#setup", "none known")
             for node in cluster.nodes:
                 page.wait_text(card(node), f"azimuth {node.status()['version']}")
