@@ -187,8 +187,9 @@ std::vector<std::string> copy_member(Plan& plan, const CopiedMember& member,
   std::vector<std::string> remarks;
 
   plan.listeners = listeners_for(theirs, plan, here, !answer.password.empty(), remarks);
+  if (machine.replaces_listeners) remarks.clear();
   // A mark names a listener by its index, which is another one now.
-  if (plan.listeners.size() != theirs.listen.size()) {
+  if (machine.replaces_listeners || plan.listeners.size() != theirs.listen.size()) {
     std::erase_if(theirs.cluster->meant_differences,
                   [](const std::string& each) { return each.starts_with("listen."); });
   }

@@ -27,7 +27,8 @@ struct ThisMachine {
   // The IP address that corresponds to the member's announced one. That is the one that this
   // machine advertises or, behind NAT, the one from which it reaches the cluster.
   std::string host;
-  bool has_base_port = false;  // true if --base-port was given
+  bool has_base_port = false;       // true if --base-port was given
+  bool replaces_listeners = false;  // true with --sentinel-conf, which makes its own
 };
 
 // Fills in `plan`, which already has this machine's paths and usual addresses. Returns sentences

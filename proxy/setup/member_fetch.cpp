@@ -35,6 +35,23 @@ CopiedMember fetch_member(const Token& token, const Survey& survey, const std::s
   return {"the token", announced.host, answer_in(token, is_ipv6(usual))};
 }
 
+std::vector<std::string> copy_here(Plan& plan, const CopiedMember& member, ThisMachine machine) {
+  if (plan.announced && is_this_machine(*plan.announced)) machine.host = plan.announced->host;
+  std::vector<std::string> remarks = copy_member(plan, member, machine);
+  const auto check = [](const Endpoint& each) {
+    if (each.kind == Endpoint::Kind::kTcp) check_free(each, false);
+  };
+  check(plan.admin);
+  for (const Listener& each : plan.listeners) {
+    if (!machine.replaces_listeners) check(each.address);
+  }
+  if (plan.dns && !is_free(plan.dns->address)) {
+    remarks.push_back(without_dns("this machine cannot listen on " + to_string(plan.dns->address)));
+    plan.dns.reset();
+  }
+  return remarks;
+}
+
 ClusterValues fetch_values(const Token& token, const Endpoint& local) {
   const PeerAccess access = access_of(token);
   std::vector<Endpoint> nodes = token.nodes;

@@ -1,8 +1,9 @@
-// Asks running members for their setup (health/operations/join_question.h). Asking changes nothing
-// in the cluster. The functions block, and run on the main thread.
+// Asks running members for their setup (health/operations/join_question.h), and fits it to this
+// machine. Asking changes nothing in the cluster. The functions block, and run on the main thread.
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "conf/settings.h"
 #include "proxy/setup/member_copy.h"
@@ -16,6 +17,11 @@ namespace azimuth::setup {
 // `password` is one more Redis password to try, or empty. Throws a Refusal if no member answers, or
 // if the passwords are outdated.
 CopiedMember fetch_member(const Token& token, const Survey& survey, const std::string& password);
+
+// Calls copy_member(), and throws a Refusal unless this machine can listen on the resulting
+// addresses. It goes without a DNS listener that it cannot open. `machine.host` is the address from
+// which this machine reaches the cluster, and is used only if the advertised one is not local.
+std::vector<std::string> copy_here(Plan& plan, const CopiedMember& member, ThisMachine machine);
 
 // Returns the cluster's values, from the node at `local` or else from another node of `token`. They
 // are empty if no node tells them.

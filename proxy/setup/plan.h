@@ -58,14 +58,11 @@ struct Certificate {
   File chain, key;
 };
 
-struct Plan {
+// What the members of a cluster have alike. `init` chooses it, and `join` copies it.
+struct ClusterTerms {
   std::string cluster;
   SecretKey key;
-  PeerSettings links;  // only `plaintext` and the certificates' paths are used
-  Paths paths;
-  std::string id, zone, region;
-  RedisChoice redis;
-  Model model;
+  PeerSettings links;               // only `plaintext` and the certificates' paths are used
   std::vector<Listener> listeners;  // if there are any, they replace `clients`
   std::optional<Listener> dns;
   SentinelPort sentinel;
@@ -78,6 +75,13 @@ struct Plan {
   std::string client_lines;
   bool tls_only = false;
   Login sentinel_login;  // what clients must give at a Sentinel listener
+};
+
+struct Plan : ClusterTerms {
+  Paths paths;
+  std::string id, zone, region;
+  RedisChoice redis;
+  Model model;
   Endpoint clients, peer, advertise, admin;
   // `advertise` with its host resolved to an IP address. It is unset if the name does not resolve.
   std::optional<Endpoint> announced;

@@ -1,4 +1,4 @@
-// The ports of a node that `azimuth init` or `join` sets up. Clients use the base port.
+// The ports of a node that `azimuth init` or `join` sets up. Clients use the base port. Pure.
 #pragma once
 
 #include <cstdint>

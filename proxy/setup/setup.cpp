@@ -132,21 +132,6 @@ SentinelPort sentinel_in(const std::string& option) {
   return {option.substr(0, colon), at.port};
 }
 
-// Checks that this machine can listen on the addresses that it has copied from a member. It goes
-// without a DNS listener that it cannot open.
-void check_copied_addresses(Plan& plan, bool has_own_listeners) {
-  const auto check = [](const Endpoint& each) {
-    if (each.kind == Endpoint::Kind::kTcp) check_free(each, false);
-  };
-  check(plan.admin);
-  for (const Listener& each : plan.listeners) {
-    if (!has_own_listeners) check(each.address);
-  }
-  if (!plan.dns || is_free(plan.dns->address)) return;
-  say(without_dns("this machine cannot listen on " + to_string(plan.dns->address)));
-  plan.dns.reset();
-}
-
 // Throws if the new node and `other` would gossip in different address families.
 void check_family(const Plan& plan, const Endpoint& other) {
   if (!plan.announced || is_ipv6(*plan.announced) == is_ipv6(other)) return;
@@ -491,11 +476,9 @@ int run_join(const Options& given) {
     if (plan.seeds.size() < kSeedsMax) add_once(plan.seeds, seed);
   }
   const CopiedMember model = fetch_member(token, survey, given_password(options.redis));
-  const bool owns_address = plan.announced && is_this_machine(*plan.announced);
-  const ThisMachine machine = {owns_address ? plan.announced->host : address_towards(contact),
-                               options.base_port != kUsualBasePort};
-  const std::vector<std::string> remarks = copy_member(plan, model, machine);
-  check_copied_addresses(plan, move.has_value());
+  const std::vector<std::string> remarks =
+      copy_here(plan, model,
+                {address_towards(contact), options.base_port != kUsualBasePort, move.has_value()});
   const bool is_exposed = !std::ranges::all_of(plan.listeners, is_loopback, &Listener::address);
   plan.redis = choose_next_redis(options.redis, {model.answer.username, model.answer.password},
                                  is_exposed, replids);
