@@ -52,7 +52,7 @@ def a_member_that_is_cut_off_changes_nothing_and_follows_the_majority_afterwards
             with primary.place.net.inside():
                 config_soon(primary, "set", "durability", "quorum")
         cluster.write(former, "k", "v")
-        held(durability_at(former) == "quorum", "the former primary has acknowledged a write without the change")
+        wait_until(lambda: durability_at(former) == "quorum", what="the former primary follows")
         assert all(setting_at(node, "reads.wait_ms")["source"] == "default" for node in cluster.nodes)
 
 

@@ -16,6 +16,9 @@ namespace {
 constexpr Duration kSaveHistoryAfter = milliseconds(500);
 constexpr Duration kRetryHistoryAfter = seconds(10);
 
+// A time that lies this far before an earlier one shows that the clock was set back.
+constexpr std::int64_t kClockSetBackMs = 1000;
+
 constexpr const char* kHistoryNotSavedEvent = "history_not_saved";
 
 history::Archive load_history(const StateFile& directory) {
@@ -49,7 +52,11 @@ HistoryKeeper::~HistoryKeeper() {
 }
 
 void HistoryKeeper::state(Instant now, std::uint64_t epoch, const config::ValuesChange& change) {
-  const std::int64_t unix_ms = history_unix_ms(now);
+  // The time is part of a fact's key, so two changes of one setting must not share it.
+  std::int64_t unix_ms = history_unix_ms(now);
+  if (unix_ms <= values_unix_ms_ && values_unix_ms_ - unix_ms < kClockSetBackMs)
+    unix_ms = std::min(values_unix_ms_ + 1, history::kUnixMsMax);
+  values_unix_ms_ = unix_ms;
   for (const auto& [key, value] : change.values)
     exchange_.state(unix_ms, history::ValueChanged{epoch, unix_ms, key, value, change.who});
   send_due(now);

@@ -56,6 +56,7 @@ class HistoryKeeper {
   history::Observer observer_;
   std::optional<SetAside> unresolved_;
   std::uint64_t epoch_ = 0;
+  std::int64_t values_unix_ms_ = 0;  // the time of the last change of values that was stated here
 
   BackgroundFile file_;
   std::uint64_t saved_digest_;
