@@ -296,7 +296,7 @@ class ClusterConfig {
   std::optional<Verdict> begin_values(Instant now, std::uint64_t id, const Request& request);
   Verdict serve_values(Instant now, std::uint64_t id, const Request& request);
   std::string voter_without(RecordVersion version) const;
-  void tell_if_saved(Job& job);
+  void tell_saved_changes();
   Unconfirmed unconfirmed(RecordVersion version) const;
   std::uint64_t own_request_id() const;
   void follow_initial(Instant now);

@@ -173,7 +173,7 @@ void ClusterConfig::lead(Instant now) {
   std::erase_if(jobs_, [&](const auto& each) { return each.second.expires <= now; });
   std::erase_if(in_flux_, [&](const auto& each) { return each.second.until <= now; });
   if (store_.saved() >= ordered_) needed_ = ordered_;
-  for (auto& each : jobs_) tell_if_saved(each.second);
+  tell_saved_changes();
   ask_to_forget(now);
   const bool news = gathered_ && !store_.saving() && announced_ != record().version();
   if (news) announced_ = record().version();

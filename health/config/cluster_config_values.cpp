@@ -143,7 +143,7 @@ Verdict ClusterConfig::serve_values(Instant now, std::uint64_t id, const Request
   }
   Job& job = jobs_.at(id);
   job.expires = now + kJobTimeout;
-  tell_if_saved(job);
+  tell_saved_changes();
   const auto waits = [&](std::string why) {
     return Verdict{Verdict::Kind::kWait, std::move(why), settings_.node};
   };
@@ -180,10 +180,15 @@ std::string ClusterConfig::voter_without(RecordVersion version) const {
   return {};
 }
 
-void ClusterConfig::tell_if_saved(Job& job) {
-  if (!job.is_untold || !majority_has_saved(job.record_version)) return;
-  job.is_untold = false;
-  out_.values_set.push_back(*job.request.values);
+// Tells the changes in the record's order, so that the history ends with the value in force.
+void ClusterConfig::tell_saved_changes() {
+  std::map<RecordVersion, ValuesChange> saved;
+  for (auto& [id, job] : jobs_) {
+    if (!job.is_untold || !majority_has_saved(job.record_version)) continue;
+    job.is_untold = false;
+    saved.emplace(job.record_version, *job.request.values);
+  }
+  for (auto& each : saved) out_.values_set.push_back(std::move(each.second));
 }
 
 // Returns the nodes that are not known to use the values of `version`, or later ones.

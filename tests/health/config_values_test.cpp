@@ -158,13 +158,16 @@ TEST_CASE("cluster values: at the OK every node uses them, and a restart keeps t
   CHECK(cluster.values("b") == durability("quorum"));
 }
 
-TEST_CASE("cluster values: two changes at once are merged by key") {
+TEST_CASE("cluster values: two changes at once are merged by key, and told in order") {
   Cluster cluster;
-  cluster.submit("b", durability("quorum"), 1);
-  cluster.submit("c", value("reads.wait_ms", "7"), 2);
+  cluster.run();
+  cluster.submit("b", durability("quorum"), 2);
+  cluster.submit("c", value("reads.wait_ms", "7"), 1);
   CHECK(cluster.verdict(1).kind == Is::kDone);
   CHECK(cluster.verdict(2).kind == Is::kDone);
   CHECK(cluster.values("s").size() == 2);
+  REQUIRE(cluster.history.size() == 2);
+  CHECK(cluster.history[0].values == durability("quorum"));
 }
 
 TEST_CASE("cluster values: a request that is repeated after a failover undoes no later change") {
