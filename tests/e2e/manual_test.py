@@ -104,7 +104,7 @@ def the_way_to_production_ends_with_the_account_of_a_failover(stage: Stage) -> N
         # The guide's own backup needs the real systemd, and is played by tests/lab/systemd_test.py.
         reader.take(Step("a", "sudo azimuth backup first.rdb", ["first.rdb: ... from the replica ..., checked"]))
         reader.take(Step("a", "sudo azimuth restore first.rdb --yes", ["...", "restored: ..."]))
-        reader.take(ALL_IN_SYNC)
+        reader.take(Step("a", "sudo azimuth status", ALL_IN_SYNC.output))
         reader.machines["a"].power_off()
         reader.follow("machines.md", "Did the failover lose anything?")
 

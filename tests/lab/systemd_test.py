@@ -146,6 +146,8 @@ class Operator:
         identity = self.authority.issue(name, hosts=f"IP:{host.address}")
         for source, target in zip(identity, ("server.crt", "server.key", "ca.crt")):
             host.put(source, target)
+        # The hosts have Redis already, and reach no package server.
+        host.path("/etc/apt/apt.conf.d/lab").write_text('APT::Install-Recommends "false";\nAPT::Get::Assume-Yes "true";\n')
         self.take(host, Step(name, blocks(GUIDE, "Install the package", "sh")[1].strip(), ["..."]))
         return host
 
@@ -198,7 +200,8 @@ def check_production(operator: Operator, host: SystemdHost) -> None:
             admin.sendall(f"GET /metrics HTTP/1.0\r\nAuthorization: Bearer {login}\r\n\r\n".encode())
             assert status in admin.makefile("rb").readline()
     # The hosts may not set the sysctl itself, which they share with the machine that runs the test.
-    host.run("grep -qx 'vm.overcommit_memory = 1' /etc/sysctl.d/90-azimuth.conf; systemctl is-active azimuth-backup.timer")
+    host.run("grep -qx 'vm.overcommit_memory = 1' /etc/sysctl.d/90-azimuth.conf")
+    host.run("systemctl is-active azimuth-backup.timer")
     assert host.attempt("systemctl is-enabled redis-server").stdout == "disabled\n"
 
 
@@ -311,6 +314,8 @@ def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stag
                 step(host)
         wait_healthy(a, b, c)
         leave([a, b, c])
+        b.run("dpkg --purge azimuth; test -z $(find /etc/systemd -name '*azimuth*')")
+        assert [each.stat().st_uid for each in b.path(BACKUPS).iterdir()] == [0], "a purge keeps the backup, for root"
 
 
 @test
