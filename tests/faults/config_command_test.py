@@ -93,7 +93,9 @@ def one_command_brings_quorum_to_all_open_connections_and_no_request_fails(stage
         # The same connections get no OK for a write that no replica takes.
         with contextlib.ExitStack() as pauses:
             for replica in {a, b, c} - {primary}:
-                direct = pauses.enter_context(replica.client(6379, password))
+                path = replica.status()["redis"]["address"].replace("unix:/var", str(replica.root))
+                direct = pauses.enter_context(Client(path))
+                assert direct.cmd("AUTH", password) == "OK"
                 assert direct.cmd("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
                 pauses.callback(unpause_replica, direct)
             for loop in load.clients:
@@ -102,7 +104,7 @@ def one_command_brings_quorum_to_all_open_connections_and_no_request_fails(stage
                 replies = [loop.client.reply(), loop.client.reply()]
                 held(refused(replies[1], *GIVEN_UP, "NOREPLICAS"), f"without replicas at {loop.name}: {replies}")
 
-        record = r"listen.durability was set to quorum\n +cause +ann@app at app asked for it\n"
+        record = r"listen.durability was set to quorum\n +cause +ann@app at node-app asked for it\n"
         for node in nodes:
             wait_until(lambda: re.search(record, node.run("azimuth", "history")), what=f"the record at {node.name}")
         assert [node.settings.read_text() for node in nodes] == files
