@@ -214,7 +214,7 @@ void draw_durability(Plan& plan) {
 
 void draw_values(Plan& plan) {
   Random random(plan.seed * 13 + 0xc0f6);
-  if (plan.prefers_quorum || !random.chance(0.4)) return;
+  if (plan.prefers_quorum || !random.chance(0.5)) return;
   plan.changes_values = true;
   // A single member has nobody to give a second copy to.
   const bool has_copies = plan.machines[0].node.bootstrap_expect > 1;

@@ -95,7 +95,7 @@ void add_far_regions(Plan& plan);
 void prefer_quorum(Plan& plan);
 // Does that for four seeds in ten, and lets half of those have some `async` writes.
 void draw_durability(Plan& plan);
-// Lets operators change the cluster's values in four in ten of the other seeds. Some nodes then
+// Lets operators change the cluster's values in half of the other seeds. Some nodes then
 // override the durability, and some clusters begin with `quorum`.
 void draw_values(Plan& plan);
 

@@ -195,10 +195,11 @@ void misses_quorum(Stage& stage) {
     const auto cast = async_cast(stage);
     if (!cast) return;
     const std::size_t machine = kIsSidecar ? sidecar_of(stage) : cast->others.front();
-    const Time end = stage.now() + seconds_of(4);
+    const Time end = stage.now() + seconds_of(5);
     if (round == 0) stage.faults.cut_links(machine, kAwayUntilHealed);
     if (round == 1) world.network.deafen(machine);
-    if (round == 2) stage.faults.pause_node(machine, seconds_of(3));
+    // The leader waits up to 3 s for a living node.
+    if (round == 2) stage.faults.pause_node(machine, seconds_of(4));
     expect_change(stage, cast->leader, durability_of(Durability::kQuorum));
     write_beside_laggards(stage, machine, std::max(end - stage.now(), seconds_of(1)));
     stage.faults.heal();
@@ -346,6 +347,7 @@ void initial_durability_rolls(Stage& stage) {
   restart_with(stage, first, InitialDurability::kAsync);
   world.values.on_answered(change, ChangeFate::kDone);
   expect_values_in_force(stage);
+  stage.pass(ms(1));  // so that the judge can order the two changes
   expect_change(stage, sidecar_of(stage), durability_of(Durability::kQuorum));
   for (std::size_t step = 1; step <= members && stage.going(); ++step) {
     restart_with(stage, (first + step) % members, InitialDurability::kAsync);
