@@ -5,7 +5,7 @@ One test follows the manual's machines.md, causes faults and repairs each as `az
 machine, upgrades the package, and returns to Debian's plain Redis. Another reboots machines with new addresses. The
 third adopts Debian's Redis, whose AOF the service must read after a power cut.
 """
-# load: 345 s, 20 % of a core
+# load: 250 s, 30 % of a core
 # full: release --build BUILD
 import contextlib
 import json
@@ -147,7 +147,7 @@ class Operator:
         for source, target in zip(identity, ("server.crt", "server.key", "ca.crt")):
             host.put(source, target)
         # The hosts have Redis already, and reach no package server.
-        host.path("/etc/apt/apt.conf.d/lab").write_text('APT::Install-Recommends "false";\nAPT::Get::Assume-Yes "true";\n')
+        host.path("/etc/apt/apt.conf.d/lab").write_text('APT { Install-Recommends "0"; Get::Assume-Yes "1"; };\n')
         self.take(host, Step(name, blocks(GUIDE, "Install the package", "sh")[1].strip(), ["..."]))
         return host
 
