@@ -174,8 +174,10 @@ std::string to_text(const Token& token) {
 
 Result<Token> parse_token(std::string_view given) {
   const std::string again = ": `azimuth token` on a member prints it again";
-  // The user may have pasted the whole `azimuth join` line, with the options of a move behind it.
-  std::string text(given.substr(0, given.find(" --sentinel-conf", given.find(kJoinTokenPrefix))));
+  // The user may have pasted the whole `azimuth join` line, with the options that `init` prints.
+  for (const char* option : {" --sentinel-conf", " --tls-cert", " --prepare-host"})
+    given = given.substr(0, given.find(option, given.find(kJoinTokenPrefix)));
+  std::string text(given);
   std::erase_if(text, [](unsigned char c) { return std::isspace(c) != 0; });
   const std::size_t begin = text.find(kJoinTokenPrefix);
   if (begin == std::string::npos) {
@@ -185,6 +187,8 @@ Result<Token> parse_token(std::string_view given) {
   text.erase(0, begin + kJoinTokenPrefix.size());
   std::ranges::replace(text, '-', '+');
   std::ranges::replace(text, '_', '/');
+  // No base64 ends in a lone character, but OpenSSL would fill in zeros, which may be right.
+  if (text.size() % 4 == 1) text.clear();
   text.append((4 - text.size() % 4) % 4, '=');
   const std::string bytes = from_base64(text).value_or("");
   const std::string_view fields(bytes.data(),

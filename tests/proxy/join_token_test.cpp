@@ -152,7 +152,7 @@ TEST_CASE("a new member listens on the addresses that correspond to the copied o
                   port("0.0.0.0:6382") + port("10.0.0.1:26379", "protocol = 'sentinel'\n"),
               {"peer.address=10.0.0.1:7380", "admin.address=10.0.0.1:9380"});
   const Joined next = joined_to(member, 6400);
-  CHECK(next.addresses() == Texts{"10.0.0.2:6400", "[::1]:6401", "0.0.0.0:6402", "10.0.0.2:26399"});
+  CHECK(next.addresses() == Texts{"10.0.0.2:6400", "[::1]:6401", "0.0.0.0:6402", "10.0.0.2:26379"});
   CHECK(next.settings.listen[0].advertise == tcp_endpoint("10.0.0.2", 6400));
   CHECK(to_string(next.settings.peer->address) == "10.0.0.2:7400");
   CHECK(to_string(next.settings.admin->address) == "10.0.0.2:9400");
@@ -166,6 +166,28 @@ TEST_CASE("without --base-port, only the ports that follow from a base port move
             .addresses() == Texts{"0.0.0.0:6380", "0.0.0.0:26379"});
   CHECK(joined_to(inviter(port("0.0.0.0:6390"), {"peer.address=0.0.0.0:7000"})).addresses() ==
         Texts{"0.0.0.0:6390"});
+}
+
+TEST_CASE("with --base-port, a Sentinel port moves if it has TLS, or is beside the member's") {
+  const auto sentinel_port = [](const std::string& lines, const Texts& overrides) {
+    const std::string sentinel = port("0.0.0.0:26379", "protocol = 'sentinel'\n" + lines);
+    return joined_to(inviter(port("0.0.0.0:6380") + sentinel, overrides), 6400).addresses().back();
+  };
+  CHECK(sentinel_port("", {}) == "0.0.0.0:26379");
+  CHECK(sentinel_port(kTls, {}) == "0.0.0.0:26399");
+  CHECK(sentinel_port("", {"peer.advertise=127.0.0.1:7380", "cluster.seeds=[]"}) ==
+        "0.0.0.0:26399");
+}
+
+TEST_CASE("the admin port stays local if anybody could operate the cluster there") {
+  Settings member = inviter(port("127.0.0.1:6380"), {"admin.address=0.0.0.0:9380"});
+  CHECK(is_wildcard(joined_to(member).settings.admin->address));
+  member.redis->password.clear();
+  const Joined next = joined_to(member);
+  CHECK(is_loopback(next.settings.admin->address));
+  CHECK(next.remarks.find("admin port") != std::string::npos);
+  member.admin->password = "admins";
+  CHECK(is_wildcard(joined_by(answer_of(member, {"admins"})).settings.admin->address));
 }
 
 TEST_CASE("where nothing corresponds, a new member is narrower and says so") {
@@ -216,6 +238,8 @@ TEST_CASE("a token carries the key, the login and the addresses") {
   const Settings member = inviter();
   const std::string line = "sudo azimuth join " + to_text(sent(member));
   CHECK(parse_token(line + " --sentinel-conf /etc/redis/sentinel.conf\n").ok());
+  CHECK(parse_token(line + " --tls-cert a.crt --tls-key a.key --prepare-host\n").ok());
+  CHECK(parse_token(line + " --prepare-host\n").ok());
   const Token token = *parse_token(line + "\n");
   CHECK(token.cluster == "orders");
   CHECK(token.key.view() == std::string(SecretKey::kBytes, '\xFB'));
@@ -254,6 +278,15 @@ TEST_CASE("a token that is cut anywhere, or has a wrong character, is refused") 
       wrong[at] = other;
       CHECK(parse_token(wrong).ok() == (wrong == text));
     }
+  }
+}
+
+TEST_CASE("a token without its last character is refused, whatever its length") {
+  Token token = sent(inviter());
+  for (int i = 0; i < 100; ++i) {
+    token.login.password += 'x';
+    const std::string text = to_text(token);
+    CHECK_FALSE(parse_token(text.substr(0, text.size() - 1)).ok());
   }
 }
 
