@@ -26,6 +26,21 @@ std::string line_naming(const char* what, std::vector<std::string> nodes) {
          (more == 0 ? "" : " and " + std::to_string(more) + " more");
 }
 
+// Whether a node that now has `initial` should ask the cluster for it. `recorded` is its own copy.
+bool is_initial_edit(InitialDurability initial, const std::optional<InitialMemory>& memory,
+                     const RecordedValues& recorded) {
+  // A newer chart or sample file brings `async` where there was none, and nobody has chosen that.
+  if (initial == InitialDurability::kAsync)
+    return memory && memory->value == InitialDurability::kQuorum;
+  if (initial != InitialDurability::kQuorum) return false;
+  if (memory) return true;
+  // A copy of the values without a memory was saved by 0.6.0, where the chart gave `quorum` to the
+  // listeners. That must not end because of what the cluster had before the way back.
+  const std::string* const durability = find_in(recorded.values, kDurabilityKey);
+  const std::string async = values_of(InitialDurability::kAsync).at(kDurabilityKey);
+  return durability != nullptr && (durability->empty() || recorded.initial == async);
+}
+
 }  // namespace
 
 // --- at every node
@@ -224,9 +239,10 @@ void ClusterConfig::follow_initial(Instant now) {
   const bool is_none = initial_ == InitialDurability::kNone;
   // A node of a cluster without values saves nothing new.
   if (memory ? memory->value != initial_ : !is_none || values_stamp_ != 0) {
-    const bool is_edit = memory && !is_none;
+    const RecordedValues recorded = recorded_values(record());
+    const bool is_edit = is_initial_edit(initial_, memory, recorded);
     memory = InitialMemory{initial_};
-    if (is_edit) memory->owed = InitialChange{recorded_values(record()).initial_count};
+    if (is_edit) memory->owed = InitialChange{recorded.initial_count};
     store_.rewrite();
     if (initial_request_) pending_.erase(*initial_request_);
     initial_request_.reset();

@@ -14,7 +14,9 @@ constexpr std::size_t kValuesRequestsMax = 256;
 bool is_new_edit(const RecordedValues& recorded, const ClusterValues& change,
                  const InitialChange& edit) {
   const std::string* const wanted = find_in(change, kDurabilityKey);
-  return wanted != nullptr && *wanted != recorded.initial &&
+  const std::string* const present = find_in(recorded.values, kDurabilityKey);
+  const bool was_unset = present != nullptr && present->empty();
+  return wanted != nullptr && (*wanted != recorded.initial || was_unset) &&
          recorded.initial_count <= edit.initial_count;
 }
 

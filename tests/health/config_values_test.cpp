@@ -308,6 +308,35 @@ TEST_CASE("cluster values: an upgrade sets nothing") {
   CHECK(cluster.values("a").empty());
 }
 
+TEST_CASE("cluster values: the async that a newer chart brings does not undo config set") {
+  Cluster cluster;
+  REQUIRE(cluster.set("a", durability("quorum")).kind == Is::kDone);
+  cluster.run();
+  cluster.start("c", InitialDurability::kAsync);
+  cluster.run();
+  CHECK(cluster.values("a") == durability("quorum"));
+}
+
+TEST_CASE("cluster values: the chart's quorum lasts through a return from 0.6.0") {
+  const auto [founded, typed, expected] =
+      GENERATE(table<InitialDurability, const char*, const char*>(
+          {{InitialDurability::kQuorum, "", "quorum"},
+           {InitialDurability::kAsync, "async", "quorum"},
+           {InitialDurability::kQuorum, "async", "async"}}));
+  Cluster cluster(founded);
+  cluster.run();
+  const ClusterValues change = *typed ? durability(typed) : ClusterValues{{kDurabilityKey, ""}};
+  REQUIRE(cluster.set("a", change).kind == Is::kDone);
+  cluster.run();
+  config::Store saved_by_older = *config::Store::load(cluster.nodes["c"].file, {});
+  saved_by_older.initial.reset();
+  saved_by_older.rewrite();
+  cluster.nodes["c"].file = saved_by_older.begin_save({}).bytes;
+  cluster.start("c", InitialDurability::kQuorum);
+  cluster.run();
+  CHECK(cluster.values("a") == durability(expected));
+}
+
 TEST_CASE("cluster values: a changed initial_durability is taken once") {
   using Initial = InitialDurability;
   Cluster cluster(Initial::kQuorum);
