@@ -367,13 +367,15 @@ void find_awaited_restarts(const NodeSetups& setups, Findings& all) {
           if_meant({{kRestartWord, ids}})));
 }
 
-// One file may serve nodes with different ports, so the port need not exist.
-bool names_durability_of_port(std::string_view word) {
-  constexpr std::string_view kBefore = "listen.", kAfter = ".durability";
+// Whether `word` marks a port's durability, or its certificate (production_findings.h). One file
+// may serve nodes with different ports, so the port need not exist.
+bool marks_port(std::string_view word) {
+  constexpr std::string_view kBefore = "listen.";
   if (!word.starts_with(kBefore)) return false;
   word.remove_prefix(kBefore.size());
   const std::size_t digits = word.find_first_not_of("0123456789");
-  return digits != 0 && digits != std::string_view::npos && word.substr(digits) == kAfter;
+  if (digits == 0 || digits == std::string_view::npos) return false;
+  return word.substr(digits) == ".durability" || word.substr(digits) == ".tls_cert_file";
 }
 
 void find_unknown_words(const NodeSetups& setups, const ClusterValues& values, Findings& all) {
@@ -385,8 +387,7 @@ void find_unknown_words(const NodeSetups& setups, const ClusterValues& values, F
   std::string guess;
   for (const auto& [id, node] : setups) {
     for (const std::string& word : node.meant) {
-      const bool is_known = std::ranges::count(words, word) != 0 ||
-                            names_durability_of_port(word) ||
+      const bool is_known = std::ranges::count(words, word) != 0 || marks_port(word) ||
                             (word != kDurabilityKey && values.contains(word));
       if (is_known || node.role == SetupRole::kRemoved) continue;
       nodes[quoted(word)].push_back(id);

@@ -222,6 +222,8 @@ TEST_CASE("an awaited restart and a misspelt mark are found") {
   CHECK_THAT(scene.only("awaits_restart"), Contains("node.workers at b and s"));
   scene.set("bs", {meant("restart")});
   CHECK(scene.names().empty());
+  scene.set("a", {meant("listen.1.tls_cert_file")});  // as certificate_name advises
+  CHECK(scene.names().empty());
   scene.set("a", {meant("listen.durability")});
   CHECK_THAT(scene.only("meant_unknown"), Contains("such as \"listen.0.durability\""));
 }
