@@ -38,6 +38,12 @@ class Counterparts {
     } else if (machine.has_base_port && first != theirs.listen.end()) {
       shift_ = plan.clients.port - first->address.port;
     }
+    // Applications list a Sentinel port without TLS or password under the number that 0.6.0 gives
+    // it, whatever the base port. Only beside the member is that number taken.
+    const auto has_tls = [](const ListenSettings& each) { return !each.tls_cert_file.empty(); };
+    const bool is_beside = announced == machine.host || is_loopback(theirs.peer->advertise);
+    pins_sentinel_port_ = !is_beside && theirs.sentinel.password.empty() &&
+                          std::ranges::none_of(theirs.listen, has_tls);
   }
 
   bool is_members(const Endpoint& address) const {
@@ -57,8 +63,11 @@ class Counterparts {
 
   // The ports of Sentinel and DNS do not follow from a base port. So they shift only if this
   // machine was given one, as a second node on a machine is.
-  std::uint16_t port_for(const Endpoint& theirs, bool is_well_known = false) const {
-    if (theirs.port == 0 || (is_well_known && !machine_.has_base_port)) return theirs.port;
+  bool keeps_dns_port() const { return !machine_.has_base_port; }
+  bool keeps_sentinel_port() const { return !machine_.has_base_port || pins_sentinel_port_; }
+
+  std::uint16_t port_for(const Endpoint& theirs, bool is_kept) const {
+    if (theirs.port == 0 || is_kept) return theirs.port;
     const int port = theirs.port + shift_;
     if (port > 0 && port <= UINT16_MAX) return static_cast<std::uint16_t>(port);
     throw Mistake("the other member's port " + std::to_string(theirs.port) + " would become " +
@@ -66,7 +75,7 @@ class Counterparts {
   }
 
   // Returns the address to listen on, and adds to `remarks` if it is only a substitute.
-  Endpoint address_for(const Endpoint& theirs, bool is_well_known,
+  Endpoint address_for(const Endpoint& theirs, bool keeps_port,
                        std::vector<std::string>& remarks) const {
     Endpoint own;
     if (theirs.kind == Endpoint::Kind::kUnix) {
@@ -75,7 +84,7 @@ class Counterparts {
                           theirs.path.substr(theirs.path.rfind('/') + 1));
     } else {
       const std::optional<std::string> host = host_for(theirs);
-      own = tcp_endpoint(host.value_or("127.0.0.1"), port_for(theirs, is_well_known));
+      own = tcp_endpoint(host.value_or("127.0.0.1"), port_for(theirs, keeps_port));
       if (host) return own;
     }
     if (own != theirs) {
@@ -91,6 +100,7 @@ class Counterparts {
   const std::string advertised_, announced_;
   const ThisMachine& machine_;
   int shift_ = 0;
+  bool pins_sentinel_port_ = false;
 };
 
 std::vector<Listener> listeners_for(const Settings& theirs, const Plan& plan,
@@ -99,8 +109,8 @@ std::vector<Listener> listeners_for(const Settings& theirs, const Plan& plan,
   std::vector<Listener> listeners;
   for (std::size_t i = 0; i < theirs.listen.size(); ++i) {
     const ListenSettings& each = theirs.listen[i];
-    const bool is_sentinel = each.protocol == Protocol::kSentinel;
-    Listener own{here.address_for(each.address, is_sentinel, remarks),
+    const bool keeps_port = each.protocol == Protocol::kSentinel && here.keeps_sentinel_port();
+    Listener own{here.address_for(each.address, keeps_port, remarks),
                  joining::copied_lines(theirs, "listen", i)};
     // A firewall that guards the member's port may not guard this machine's.
     if (!has_password && !each.is_guarded() && !is_loopback(own.address)) {
@@ -110,7 +120,7 @@ std::vector<Listener> listeners_for(const Settings& theirs, const Plan& plan,
     }
     if (each.advertise && here.is_members(*each.advertise)) {
       const Endpoint named =
-          tcp_endpoint(plan.advertise.host, here.port_for(*each.advertise, is_sentinel));
+          tcp_endpoint(plan.advertise.host, here.port_for(*each.advertise, keeps_port));
       if (!is_loopback(own.address) || is_loopback(named))
         own.lines += "advertise = " + azimuth::quoted(to_string(named)) + "\n";
     } else if (each.advertise) {
@@ -140,7 +150,7 @@ void copy_dns(Plan& plan, const Settings& theirs, const Counterparts& here,
     remarks.push_back(
         without_dns("port " + std::to_string(address.port) + " needs CAP_NET_BIND_SERVICE"));
   } else {
-    plan.dns = {tcp_endpoint(*host, here.port_for(address, true)),
+    plan.dns = {tcp_endpoint(*host, here.port_for(address, here.keeps_dns_port())),
                 joining::copied_lines(theirs, "dns")};
   }
 }
@@ -201,6 +211,13 @@ std::vector<std::string> copy_member(Plan& plan, const CopiedMember& member,
     if (address.kind == Endpoint::Kind::kUnix || address.port != 0)
       plan.admin = here.address_for(address, false, remarks);
     plan.admin_password = theirs.admin->password;
+    // Without either password, `protect_operations` has no effect.
+    if (plan.admin_password.empty() && answer.password.empty() && !is_loopback(plan.admin)) {
+      plan.admin.host = "127.0.0.1";
+      remarks.emplace_back(
+          "Neither Redis nor the admin port has a password, so that port serves only this "
+          "machine.");
+    }
     if (!theirs.admin->hosts.empty()) plan.admin_hosts = theirs.admin->hosts;
   }
   const SentinelSettings& sentinel = theirs.sentinel;

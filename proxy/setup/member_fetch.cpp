@@ -1,5 +1,6 @@
 #include "proxy/setup/member_fetch.h"
 
+#include <cstdio>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -29,6 +30,9 @@ CopiedMember fetch_member(const Token& token, const Survey& survey, const std::s
                   "with --password-file FILE");
   }
   if (!has_older) throw Refusal("no member says how it is set up: try again");
+  std::puts(
+      "Members of 0.6.0 do not say how they are set up now, so this one gets the setup from when "
+      "the token was printed.");
   const Endpoint& inviter = token.nodes.front();
   const Endpoint usual = parse_endpoint(survey.nodes.front().address).value_or(inviter);
   const Endpoint announced = likely_address_of(inviter, usual).value_or(inviter);
