@@ -1,8 +1,9 @@
 // The question by which `azimuth join` fetches a member's present setup, and the member's answer.
 // Both travel over a TCP link (proxy/peer/questions.h). Releases up to 0.6.0 refuse the question.
 //
-// Invariants: the cluster key alone fetches no password that it could not fetch otherwise (see
-// answer_to()). An answer holds no command line, and no file's content but Redis's password.
+// Invariants: only one who has Redis's password, or could fetch it anyway, learns the admin and
+// Sentinel passwords (see answer_to()). An answer holds no command line, and no file's content but
+// Redis's password.
 // Fields that a later release appends are skipped. Pure.
 #pragma once
 
