@@ -292,6 +292,7 @@ class ClusterConfig {
   std::string answer_values() const;
   void on_values_answer(Instant now, const Asked& asked, std::string_view bytes);
   void order_values(const RecordedValues& recorded);
+  void confirm_merge();
   void found_values();
   std::optional<Verdict> begin_values(Instant now, std::uint64_t id, const Request& request);
   Verdict serve_values(Instant now, std::uint64_t id, const Request& request);
@@ -376,6 +377,7 @@ class ClusterConfig {
   std::uint32_t values_stamp_ = 0, stamp_in_force_ = 0;  // of `values_`, and of what workers use
   std::set<std::uint32_t> asked_stamps_;  // other nodes' stamps that fetch_values() has followed up
   RecordVersion founded_;  // a majority must save this version before a new cluster has a primary
+  bool is_merge_tentative_ = false;  // as in the record's RecordedValues
   InitialDurability initial_ = InitialDurability::kNone;
   std::optional<std::uint64_t> initial_request_;  // the id of the open request for `initial_`
   Instant initial_at_{};                          // the earliest time for the next such request

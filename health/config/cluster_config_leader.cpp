@@ -174,6 +174,7 @@ void ClusterConfig::lead(Instant now) {
   std::erase_if(in_flux_, [&](const auto& each) { return each.second.until <= now; });
   if (store_.saved() >= ordered_) needed_ = ordered_;
   tell_saved_changes();
+  confirm_merge();
   ask_to_forget(now);
   const bool news = gathered_ && !store_.saving() && announced_ != record().version();
   if (news) announced_ = record().version();

@@ -55,7 +55,9 @@ void ClusterConfig::use_values(KnownValues values) {
 
 void ClusterConfig::use_recorded_values() {
   const Item* const item = record().find(values_name());
-  use_values({item != nullptr ? item->ordered : RecordVersion{}, recorded_values(record()).values});
+  const RecordedValues recorded = recorded_values(record());
+  is_merge_tentative_ = recorded.is_merge_tentative;
+  use_values({item != nullptr ? item->ordered : RecordVersion{}, recorded.usable()});
 }
 
 void ClusterConfig::on_in_force(RecordVersion version) {
@@ -110,6 +112,22 @@ void ClusterConfig::order_values(const RecordedValues& recorded) {
   use_recorded_values();
 }
 
+// Lets the nodes use partition = "merge" once every later leader will know of it. Otherwise a node
+// that is cut off could take writes which the majority neither expects nor merges. Call after
+// tell_saved_changes().
+void ClusterConfig::confirm_merge() {
+  if (!is_merge_tentative_ || !gathered_) return;
+  // An earlier leader's version may still be replaced, so it is first recorded again.
+  const bool is_of_this_epoch = values_.version.epoch == sight_.view.epoch;
+  if (is_of_this_epoch && !majority_has_saved(values_.version)) return;
+  RecordedValues recorded = recorded_values(record());
+  recorded.is_merge_tentative = !is_of_this_epoch;
+  order_values(recorded);
+  for (auto& [id, job] : jobs_) {
+    if (job.request.values) job.record_version = values_.version;
+  }
+}
+
 // Gives a new cluster the durability of its first leader. A record that the nodes have kept from an
 // earlier cluster wins.
 void ClusterConfig::found_values() {
@@ -162,7 +180,8 @@ Verdict ClusterConfig::serve_values(Instant now, std::uint64_t id, const Request
   const auto waits = [&](std::string why) {
     return Verdict{Verdict::Kind::kWait, std::move(why), settings_.node};
   };
-  if (!has_spread(now, job)) return waits("no majority was seen to have it on disk");
+  if (is_merge_tentative_ || !has_spread(now, job))
+    return waits("no majority was seen to have it on disk");
   if (const std::string voter = voter_without(job.record_version);
       job.needs_all_voters && !voter.empty())
     return waits(voter + " has not confirmed it, and could lead one side of a split without it");

@@ -20,12 +20,23 @@ bool is_new_edit(const RecordedValues& recorded, const ClusterValues& change,
          recorded.initial_count <= edit.initial_count;
 }
 
+bool has_merge(const ClusterValues& values) {
+  return settings_under(values).cluster->partition == Partition::kMerge;
+}
+
 }  // namespace
 
 void fields(auto& codec, MaybeConst<RecordedValues> auto& m) {
   values_field(codec, m.values), codec.list(m.requests, kAnyCount, codec);
   codec.text(m.initial, kValuesChangeBytesMax);
   codec(m.initial_count, m.durability_count, m.awaits_all);
+  if (codec.more(m.is_merge_tentative)) codec(m.is_merge_tentative);
+}
+
+ClusterValues RecordedValues::usable() const {
+  ClusterValues used = values;
+  if (is_merge_tentative) used.erase(kPartitionKey);
+  return used;
 }
 
 ClusterValues RecordedValues::due(std::uint64_t id, const ClusterValues& change,
@@ -40,7 +51,9 @@ void RecordedValues::take(std::uint64_t id, const ClusterValues& change,
                           const std::optional<InitialChange>& edit) {
   if (is_in(id, requests)) return;
   const ClusterValues set = due(id, change, edit);
+  const bool used_merge = has_merge(usable());
   for (const auto& [key, value] : set) values[key] = value;
+  is_merge_tentative = !used_merge && has_merge(values);
   if (set.contains(kDurabilityKey)) ++durability_count;
   // An overruled edit counts as taken too, or the next node of a rolling update would make it.
   if (edit && is_new_edit(*this, change, *edit)) {

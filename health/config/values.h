@@ -47,11 +47,15 @@ struct RecordedValues {
   std::uint64_t initial_count = 0;     // how often `initial` has changed
   std::uint64_t durability_count = 0;  // how often the durability was set or unset
   std::uint64_t awaits_all = 0;        // the id of the last request that every voter had to save
+  // `values` has partition = "merge", but no node uses that until a majority is known to have it.
+  bool is_merge_tentative = false;
 
   // Returns the keys of `change` that are still to be set, with their values. A request that was
   // repeated or overtaken sets none.
   ClusterValues due(std::uint64_t id, const ClusterValues& change,
                     const std::optional<InitialChange>& edit) const;
+  // Returns the values that nodes use.
+  ClusterValues usable() const;
   // Sets what due() returns, and remembers the request.
   void take(std::uint64_t id, const ClusterValues& change,
             const std::optional<InitialChange>& edit);

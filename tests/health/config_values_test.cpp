@@ -240,6 +240,19 @@ TEST_CASE("cluster values: with merge, quorum gets no OK while a voter lacks it"
   CHECK(cluster.set("a", durability("quorum")).kind == Is::kDone);
 }
 
+TEST_CASE("cluster values: no node uses merge before a majority has saved it") {
+  Cluster cluster;
+  cluster.run();
+  cluster.nodes["b"].saves = cluster.nodes["c"].saves = false;
+  CHECK(cluster.set("a", partition("merge")).kind == Is::kUncertain);
+  cluster.start("a");
+  for (const char* id : {"a", "b", "c", "s"}) CHECK(cluster.values(id).empty());
+  cluster.nodes["b"].saves = cluster.nodes["c"].saves = true;
+  cluster.elect("b");
+  cluster.run();
+  for (const char* id : {"a", "b", "c", "s"}) CHECK(cluster.values(id) == partition("merge"));
+}
+
 TEST_CASE("cluster values: the OK of a leader of 0.6.0 becomes a refusal") {
   Cluster cluster;
   cluster.submit("s", durability("quorum"), 1);
