@@ -103,7 +103,7 @@ Answer answer_to(const Question& question, const Settings& settings, bool passwo
   AZIMUTH_CHECK(settings.cluster && settings.redis);
   const RedisSettings& redis = *settings.redis;
   std::string asked = password_is_recorded ? "" : redis.password;
-  if (redis.password.empty() && settings.admin) asked = settings.admin->password;
+  if (asked.empty() && settings.admin) asked = settings.admin->password;
   const auto is_right = [&](const std::string& each) { return is_same_password(each, asked); };
   Answer answer{settings.from_cluster};
   answer.withheld = !asked.empty() && std::ranges::none_of(question.passwords, is_right);

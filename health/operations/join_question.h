@@ -1,9 +1,8 @@
 // The question by which `azimuth join` fetches a member's present setup, and the member's answer.
 // Both travel over a TCP link (proxy/peer/questions.h). Releases up to 0.6.0 refuse the question.
 //
-// Invariants: only one who has Redis's password, or could fetch it anyway, learns the admin and
-// Sentinel passwords (see answer_to()). An answer holds no command line, and no file's content but
-// Redis's password.
+// Invariants: the cluster key alone does not fetch the admin password (see answer_to()). An answer
+// holds no command line, and no file's content but Redis's password.
 // Fields that a later release appends are skipped. Pure.
 #pragma once
 
@@ -47,8 +46,8 @@ struct Answer {
 
 // Returns a member's answer, without `daily_backups` and `awaits_restart`. `settings` are those in
 // force, with the cluster's values. The asker must know Redis's password or, if there is none, the
-// admin password. That does not apply if `password_is_recorded`: the record of health/config then
-// holds Redis's password, and every node may fetch that record.
+// admin password. The latter is also needed if `password_is_recorded`: the record of health/config
+// then holds Redis's password, and every node may fetch that record.
 Answer answer_to(const Question& question, const Settings& settings, bool password_is_recorded);
 
 // Parses Answer::settings. Only the copied values and the addresses of the result mean anything.

@@ -26,8 +26,8 @@ CopiedMember fetch_member(const Token& token, const Survey& survey, const std::s
     if (!answer) continue;
     if (!answer->withheld) return {node.id, announced->host, std::move(*answer)};
     throw Refusal("the token lacks the present password of " + node.id +
-                  ": run `azimuth token` on a member, and use that line. Or name Redis's password "
-                  "with --password-file FILE");
+                  ": run `azimuth token` on a member, and use that line. If only Redis's password "
+                  "has changed, you can instead name it with --password-file FILE");
   }
   if (!has_older) throw Refusal("no member says how it is set up: try again");
   std::puts(

@@ -177,10 +177,13 @@ def the_first_token_gives_a_new_member_the_present_ports_levels_and_passwords(st
         assert a.ask("PING", host=b.address, port=26379, password="sentinels") == "PONG"
         assert http_status(b, "GET", "/status") == 401 and '"0.0.0.0:9380"' in b.settings.read_text()
 
+        later_token = token_in(a.run("azimuth", "token"))
         assert a.ask("CONFIG", "SET", "requirepass", "n3w", port=6381, password=password) == "OK"
         edit(a, ("127.0.0.1:6381", "127.0.0.1:6382"))
         a.reload()
-        assert "listen.0.address awaits a restart" in c.run("azimuth", "join", token)
+        # Every node may now fetch Redis's password, so that no longer earns the admin password.
+        refuses(c, "join", token, saying="lacks the present password of a.*azimuth token")
+        assert "listen.0.address awaits a restart" in c.run("azimuth", "join", later_token)
         assert (c.root / "etc/azimuth/redis.password").read_text() == "n3w\n"
 
 

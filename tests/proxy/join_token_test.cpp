@@ -213,7 +213,7 @@ TEST_CASE("no port is opened while Redis has no password, unless clients need ce
   CHECK(is_loopback(sent(member).setup.listeners.at(0).address));
 }
 
-TEST_CASE("a member tells its passwords only to one who has Redis's, or could fetch it anyway") {
+TEST_CASE("a member tells its passwords only to one who has more than the key gives") {
   Settings member = inviter(port("0.0.0.0:6380"), {"admin.password=admins"});
   const std::string right = member.redis->password;
   for (const Texts& known : {Texts{}, {""}, {"admins"}, {right + "x"}, {right.substr(0, 3)}}) {
@@ -222,7 +222,8 @@ TEST_CASE("a member tells its passwords only to one who has Redis's, or could fe
     CHECK((answer.settings + answer.password).empty());
   }
   CHECK(answer_of(member, {"outdated", right}).password == right);
-  CHECK(answer_of(member, {"outdated"}, true).password == right);
+  CHECK(answer_of(member, {right}, true).withheld);
+  CHECK(answer_of(member, {"outdated", "admins"}, true).password == right);
   member.redis->password.clear();
   CHECK(answer_of(member, {""}, true).withheld);
   CHECK_FALSE(answer_of(member, {"admins"}).withheld);
