@@ -236,6 +236,10 @@ std::vector<std::string> copy_member(Plan& plan, const CopiedMember& member,
   }
   plan.client_lines = client_lines_of(theirs);
   plan.tls_only = is_tls_only(theirs);
+  plan.certificates_only =
+      plan.tls_only && std::ranges::all_of(theirs.listen, [](const ListenSettings& each) {
+        return each.protocol == Protocol::kSentinel || each.is_guarded();
+      });
   plan.daily_backups = answer.daily_backups;
 
   const auto keys = [](const std::vector<std::string>& all) { return printable(joined(all)); };

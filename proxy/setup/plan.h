@@ -71,9 +71,9 @@ struct ClusterTerms {
   // The TOML lines that `join` has copied from a member and that have no field here, by table.
   std::map<std::string, std::string> copied;
   // For --sentinel-conf, which makes its own listeners: the lines of that member's client port
-  // without TLS, and whether other machines need TLS there.
+  // without TLS, and whether other machines need TLS there, and a client certificate.
   std::string client_lines;
-  bool tls_only = false;
+  bool tls_only = false, certificates_only = false;
   Login sentinel_login;  // what clients must give at a Sentinel listener
 };
 

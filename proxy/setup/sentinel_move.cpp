@@ -79,11 +79,6 @@ void SentinelMove::adapt(Plan& plan) const {
   plan.listeners =
       listeners_like(plan.redis.access, tcp_endpoint(host, plan.clients.port), group_.link.tls);
   for (Listener& each : plan.listeners) {
-    if (plan.tls_only && !group_.link.tls && !is_loopback(each.address)) {
-      throw Refusal(
-          "the other member serves its data only by TLS, and this machine's Sentinel uses none: "
-          "join without --sentinel-conf");
-    }
     each.lines += plan.client_lines;
     // Clients may need the host name to verify the certificate.
     if (host != plan.advertise.host && !is_loopback(each.address)) {
@@ -110,10 +105,14 @@ void SentinelMove::check(const Plan& plan, const Settings& settings, const Home&
       throw Mistake("the Sentinel's file binds " + each.address.host +
                     ", which is not an address of this machine: correct its `bind` line");
     }
+    if (each.protocol != Protocol::kResp || each.is_guarded()) continue;
+    if (plan.certificates_only || (plan.tls_only && each.tls_cert_file.empty())) {
+      throw Refusal(std::string("the other member serves its data only by TLS") +
+                    (plan.certificates_only ? " with client certificates" : "") +
+                    ", unlike this machine's Redis: join without --sentinel-conf");
+    }
     // A firewall that guards Redis's port may not guard azimuth's.
-    const bool is_open =
-        each.protocol == Protocol::kResp && !each.is_guarded() && !plan.redis.closed;
-    if (is_open && !options_.move.no_password) {
+    if (!plan.redis.closed && !options_.move.no_password) {
       throw Refusal("Redis has no password, so anybody who reaches " + to_string(each.address) +
                     " could use it. Guard that port as you guard Redis's, and add --no-password");
     }

@@ -135,6 +135,23 @@ def bad_options_are_refused_before_anything_is_written(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_move_from_sentinel_joins_no_member_that_is_better_guarded(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b = machines.add("a"), machines.add("b")
+        put_certificate(a, pki.Authority(directory()).issue(), may_read=True)
+        for machine in (a, b):
+            machine.redis("--requirepass", "s3cret")
+        a.run("azimuth", "init", *TLS, REDISCLI_AUTH="s3cret")
+        (b.root / "run/sentinel.conf").write_text(f"sentinel monitor shop {a.address} 6379 2\n"
+                                                  "sentinel auth-pass shop s3cret\n")
+        join = ("join", a.run("azimuth", "token").split()[-1], "--sentinel-conf", "/run/sentinel.conf")
+        refuses(b, *join, saying="only by TLS, unlike")
+        a.settings.write_text(a.settings.read_text().replace("[[listen]]", '[[listen]]\ntls_ca_file = "/run/node.crt"'))
+        a.reload()
+        refuses(b, *join, saying="only by TLS with client certificates")
+
+
+@only_azimuth
 def a_certificate_must_name_its_member_only_if_clients_are_sent_there(stage: Stage) -> None:
     with Machines(stage) as machines:
         a, b, c, authority = machines.add("a"), machines.add("b"), machines.add("c"), pki.Authority(directory())
