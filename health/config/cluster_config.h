@@ -323,6 +323,7 @@ class ClusterConfig {
   // True if this process has seen that the cluster has no record. An empty local record is then
   // correct, and not the result of a lost disk.
   bool rightly_empty_ = false;
+  InitialDurability initial_ = InitialDurability::kNone;  // cluster.initial_durability
 
   // When each script was last used. This node learns of uses only while it is the leader.
   std::map<Name, Instant> script_used_;
@@ -350,7 +351,8 @@ class ClusterConfig {
   // The state that this node keeps as the leader.
   Instant leading_since_{};
   bool gathered_ = false;
-  Instant forget_at_{};  // when to try again to drop deleted users from the record
+  bool is_merge_tentative_ = false;  // as in the record's RecordedValues
+  Instant forget_at_{};              // when to try again to drop deleted users from the record
   RecordVersion announced_;
   RecordVersion ordered_;  // the newest change to a user or setting, even if it is not on disk yet
   // The newest change to a user or setting that this leader has saved on disk. A member may answer
@@ -377,8 +379,6 @@ class ClusterConfig {
   std::uint32_t values_stamp_ = 0, stamp_in_force_ = 0;  // of `values_`, and of what workers use
   std::set<std::uint32_t> asked_stamps_;  // other nodes' stamps that fetch_values() has followed up
   RecordVersion founded_;  // a majority must save this version before a new cluster has a primary
-  bool is_merge_tentative_ = false;  // as in the record's RecordedValues
-  InitialDurability initial_ = InitialDurability::kNone;
   std::optional<std::uint64_t> initial_request_;  // the id of the open request for `initial_`
   Instant initial_at_{};                          // the earliest time for the next such request
   std::string initial_wait_;                      // why the last one failed

@@ -1,5 +1,7 @@
 #include "tests/sim/values_judge.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "conf/cluster_values.h"
@@ -79,8 +81,9 @@ void ValuesJudge::check_shown() {
       return each.fate != ChangeFate::kRefused && asks_for(each.values, key, value);
     };
     if (value.empty() || std::ranges::any_of(changes_, explains)) continue;
-    return world_.fail(machine, "I21",
-                       "has had " + key + " = " + value + ", which no accepted change asks for");
+    return world_.fail(
+        machine, "I21",
+        fmt::format("has had {} = {}, which no accepted change asks for", key, value));
   }
 }
 

@@ -250,7 +250,7 @@ std::string reads_line(const Json& status) {
   for (const Json& each : member(status, "findings")) {
     if (text_of(each, "name") == kLeaseLackFinding) lacking.push_back(text_of(each, "subject"));
   }
-  const std::string line = "fresh on quorum connections";
+  std::string line = "fresh on quorum connections";
   if (lacking.empty()) return line;
   return line + "; often not local at " + joined(lacking) + ", for lack of a read lease";
 }
