@@ -60,6 +60,11 @@ def start_service(machine: Machine) -> None:
     wait_until(lambda: machine.status().get("ready"), 60, "the node is ready")
 
 
+def restart_service(machine: Machine) -> None:
+    machine.run("systemctl", "disable", "--now", "azimuth.service")
+    start_service(machine)
+
+
 def token_of(machine: Machine) -> str:
     return machine.run("azimuth", "token").split()[-1]
 
@@ -129,11 +134,14 @@ def names_with_both_families_make_a_cluster_and_join_copies_dns(stage: Stage) ->
         a, b, c = dual_stack(machines, "a", "b", "c")
         a.run("azimuth", "init", "--advertise", "a")
         edit(a, "[admin]", '[dns]\naddress = "0.0.0.0:5353"\nname = "redis.test"\n[admin]')
+        restart_service(a)
         assert "the cluster uses IPv4" in refusal_of(b, "join", token_of(a), "--advertise", ipv6_of(b))
         b.run("azimuth", "join", token_of(a), "--advertise", "b")
         assert_reaches(b, a.address)
         assert re.search("event=dns_open.*:5353.*redis.test", b.journal()), b.journal()
         edit(a, ":5353", ":53")
+        a.run("sh", "-c", "echo 53 > /proc/sys/net/ipv4/ip_unprivileged_port_start")  # in its own namespace
+        restart_service(a)
         assert "[dns] is not copied: port 53" in c.run("azimuth", "join", token_of(a), "--no-start")
         assert "[dns]" not in c.settings.read_text()
 
