@@ -25,6 +25,7 @@ address = "127.0.0.1:6381"
 address = "127.0.0.1:7380"
 [cluster]
 name = "orders"
+bootstrap_expect = 1
 key_file = "/etc/azimuth/cluster.key"
 )",
                                                "file", overrides);
@@ -102,6 +103,7 @@ TEST_CASE("values that a node cannot use leave its settings valid") {
 
 TEST_CASE("the sample file overrides no value of a cluster") {
   const std::vector<std::string> in_cluster = {"peer.address=127.0.0.1:7380", "cluster.name=orders",
+                                               "cluster.bootstrap_expect=1",
                                                "cluster.key_file=/etc/azimuth/cluster.key"};
   const SettingsResult sample = parse_settings(annotated_defaults(), "sample", in_cluster);
   REQUIRE(sample.ok());

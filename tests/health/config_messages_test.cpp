@@ -161,10 +161,17 @@ TEST_CASE("a question with an empty rule is refused") {
 TEST_CASE("every decoder of messages about users survives cut and altered bytes") {
   try_bytes(encode(Datagram(report())), config::decode_datagram, {2});
   try_bytes(encode(Datagram(notice())), config::decode_datagram, {1});
-  try_bytes(encode(question()), config::decode_question, {17, 20});
+  config::Question fullest = question();
+  fullest.request.values = {{{"k", "v"}}, "w"};
+  fullest.request.initial = config::InitialChange{1};
+  try_bytes(encode(fullest), config::decode_question, {11, 28, 31});
   try_bytes(encode(delta()), config::decode_delta);
   try_bytes(encode(survey()), config::decode_survey, {6, 20});
-  try_bytes(encode(verdict()), config::decode_verdict, {1});
+  config::Verdict latest = verdict();
+  latest.takes_values = true;
+  try_bytes(encode(latest), config::decode_verdict, {1, 2});
+  try_bytes(encode(config::ValuesAnswer{{{1, 2}, {{"k", "v"}}}, true}),
+            config::decode_values_answer);
 }
 
 }  // namespace azimuth::config_messages_test
