@@ -652,8 +652,7 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::initial_durability>,
      .doc = "The `durability` that the cluster gets when it is founded, and whenever you change "
             "this value. It overrides nothing, and `azimuth config` can change the cluster's "
-            "value later. `none` leaves that value alone.",
-     .sample = "\"quorum\""},
+            "value later. `none` leaves that value alone."},
     {.name = "cluster.meant_differences",
      .field = field<&Settings::cluster, &ClusterSettings::meant_differences>,
      .doc = "What this node differs in on purpose, so that `doctor` and the alerts leave it out. "

@@ -120,7 +120,7 @@ TEST_CASE("every key stands in the sample once a section, under a comment of its
 
 TEST_CASE("the sample marks the values that are no defaults") {
   const std::string sample = annotated_defaults();
-  CHECK_THAT(sample, Catch::Contains("(example)\n#delay_ms_max = "));
+  CHECK_THAT(sample, Catch::Contains("(example) (cluster)\n#delay_ms_max = "));
   CHECK_THAT(sample, Catch::Contains(".\n#tls_client_auth = "));
 }
 
