@@ -167,7 +167,9 @@ class Relays::Relay final : public Pipe, private StampListener {
       return on_stream_hold();
     }
     if (payload == kHangUpNote) return hang_up();
-    if (payload == kAsyncNote) async_.stage = std::max(async_.stage, Async::kPossible);
+    const bool is_repeat = std::exchange(async_.repeat_follows, payload == kInheritsAsyncNote);
+    if (payload == kAsyncNote && !is_repeat)
+      async_.stage = std::max(async_.stage, Async::kPossible);
     if (payload == kInheritsAsyncNote) async_.inherited = kind == StreamKind::kCommands;
     if (payload == kInheritsNoAsyncNote) {
       async_.inherited = false;
@@ -428,7 +430,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   const SocketAddress redis_;
   struct {
     Async stage = Async::kNone;
-    bool inherited = false;  // kInheritsAsyncNote stands
+    bool inherited = false;       // kInheritsAsyncNote stands
+    bool repeat_follows = false;  // it was the last note, so a kAsyncNote now only repeats it
     bool was_guarded = false;
     std::unique_ptr<QuorumGuard> guard;
   } async_;

@@ -160,6 +160,7 @@ TEST_CASE("I3: a stream that has missed the change to quorum gets no reply befor
   group.open(other);
   REQUIRE(group.loop.until([&] { return stale.opens == 1; }));
   stale.stream->note(kInheritsAsyncNote);
+  stale.stream->note(kAsyncNote);
   stale.say(bulk_command({"INCR", "n"}));
   REQUIRE(group.loop.until([&] { return awaited.has_value(); }));
   // Each round trip of the other stream also makes the relays judge again.

@@ -51,8 +51,10 @@ bool Upstream::announce_async() {
   if (traits_.leased && io_.stream() != nullptr) {
     if (async_queued_.chosen && !std::exchange(socket_.async_noted, true))
       io_.stream()->note(kAsyncNote);
-    if (async_queued_.inherited && !std::exchange(socket_.inherited_noted, true))
+    if (async_queued_.inherited && !std::exchange(socket_.inherited_noted, true)) {
       io_.stream()->note(kInheritsAsyncNote);
+      io_.stream()->note(kAsyncNote);  // for a node that knows only this one
+    }
   } else if (traits_.leased) {
     const AsyncGate& gate = worker_.process().lease.async;
     if (!gate.admits(backend_.target().epoch, worker_.settings().node.id)) return false;
