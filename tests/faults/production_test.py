@@ -144,7 +144,8 @@ def a_move_from_sentinel_joins_no_member_that_is_better_guarded(stage: Stage) ->
         a.run("azimuth", "init", *TLS, REDISCLI_AUTH="s3cret")
         (b.root / "run/sentinel.conf").write_text(f"sentinel monitor shop {a.address} 6379 2\n"
                                                   "sentinel auth-pass shop s3cret\n")
-        join = ("join", a.run("azimuth", "token").split()[-1], "--sentinel-conf", "/run/sentinel.conf")
+        join = ("join", a.run("azimuth", "token").split()[-1], "--sentinel-conf", "/run/sentinel.conf",
+                "--redis", "127.0.0.1:6379")
         refuses(b, *join, saying="only by TLS, unlike")
         a.settings.write_text(a.settings.read_text().replace("[[listen]]", '[[listen]]\ntls_ca_file = "/run/node.crt"'))
         a.reload()
