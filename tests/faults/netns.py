@@ -173,7 +173,7 @@ class PlacedNode(ClusterNode):
         redis = None
         if options.get("member", True):
             redis = PlacedRedis(place, "--min-replicas-to-write", "999999", "--enable-debug-command", "local",
-                                *cluster.redis_options)
+                                *cluster.redis_options, unix=cluster.unix)
         super().__init__(cluster, name, redis=redis, **options)
 
     def write(self):
