@@ -7,6 +7,7 @@
 #include "conf/defects.h"
 #include "conf/quoted.h"
 #include "conf/split_epoch.h"
+#include "health/base/beat.h"
 
 namespace azimuth::config {
 namespace {
@@ -166,6 +167,11 @@ Instant ClusterConfig::next_wakeup(Instant now) const {
   return next;
 }
 
+void ClusterConfig::on_beat(Instant now) {
+  local_.on_beat(now);
+  report_at_ = join_beat(now, report_at_, report_interval(now));
+}
+
 void ClusterConfig::save(Instant now, const Disk& disk) {
   if (!settings_.keeps_record || !store_.changed() || store_.saving() || now < save_at_) return;
   const Save changes = store_.begin_save(settings_.cipher);
@@ -237,6 +243,11 @@ void ClusterConfig::on_notice(Instant now, const Notice& notice) {
   if (notice.ready) rightly_empty_ = notice_->version == RecordVersion{};
 }
 
+Duration ClusterConfig::report_interval(Instant now) const {
+  const bool urgent = !notice_ || (settings_.has_redis && reads_until_ < now + settings_.lease);
+  return milliseconds(settings_.lease.ms / (urgent ? 10 : 2));
+}
+
 // Sends the leader a Report at once after a change, and otherwise often enough to renew the
 // permission to serve reads.
 void ClusterConfig::report(Instant now) {
@@ -247,8 +258,7 @@ void ClusterConfig::report(Instant now) {
   if (now < report_at_ && report.saved == reported_.saved && report.applied == reported_.applied) {
     return;
   }
-  const bool urgent = !notice_ || (settings_.has_redis && reads_until_ < now + settings_.lease);
-  report_at_ = now + milliseconds(settings_.lease.ms / (urgent ? 10 : 2));
+  report_at_ = now + report_interval(now);
   reported_ = report;
   report.notes = own_notes();
   report.informed = informed();

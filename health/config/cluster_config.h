@@ -99,6 +99,8 @@ class ClusterConfig {
   // in the background, the owner must hold back `Outbox::commands` until that save has ended.
   [[nodiscard]] Outbox turn(Instant now, const Disk& disk);
   Instant next_wakeup(Instant now) const;
+  // Makes the periodic work that is due soon due now (health/base/beat.h).
+  void on_beat(Instant now);
 
   // --- state that the node acts on
   // Whether the local Redis may be promoted in the present epoch.
@@ -229,6 +231,7 @@ class ClusterConfig {
   void fetch(Instant now, const std::string& node, RecordVersion version);
   void take_delta(const Delta& delta);
   void on_notice(Instant now, const Notice& notice);
+  Duration report_interval(Instant now) const;
   void report(Instant now);
   void save(Instant now, const Disk& disk);
   void note_applied();

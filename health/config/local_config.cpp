@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "conf/quoted.h"
+#include "health/base/beat.h"
 #include "health/redis/redis_state.h"
 #include "session/info_fields.h"
 #include "session/own_command.h"
@@ -137,6 +138,11 @@ std::vector<Command> LocalConfig::take_commands(Instant now) {
 Instant LocalConfig::next_wakeup() const {
   if (!connected_ || !handlers_.empty()) return kNever;
   return busy_ ? retry_at_ : survey_at_;
+}
+
+// The pauses within a survey, and after a temporary error, spare Redis and are not shortened.
+void LocalConfig::on_beat(Instant now) {
+  if (!surveying_ && !busy_) survey_at_ = join_beat(now, survey_at_, kCheckInterval);
 }
 
 // Sends Redis the next batch of commands, if there is work. check_files() runs before each batch,

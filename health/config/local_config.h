@@ -51,6 +51,8 @@ class LocalConfig {
   // rewritten file blocks writes after a restart.
   [[nodiscard]] std::vector<Command> take_commands(Instant now);
   Instant next_wakeup() const;
+  // Makes the next check of Redis due now, if it is due soon (health/base/beat.h).
+  void on_beat(Instant now);
 
   // --- azimuth's own login
   // `passwords` are tried in this order, at each connection and whenever the user changes.

@@ -103,7 +103,7 @@ Gossip::Gossip(NodeRecord own, GossipTimes given_times, Instant start)
     : self_(std::move(own)),
       times_(given_times),
       last_(start),
-      next_probe_(start),
+      probing_(start),
       next_meet_(start),
       next_pull_(start + seconds(1)),
       next_forget_(start + kForgetEvery),
@@ -122,7 +122,8 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
     // anew.
     silent_until_ = Instant{-1};
     first_contact_ = kNever;
-    next_probe_ = next_meet_ = now;
+    probing_ = Periodic(now);
+    next_meet_ = now;
   }
   const Duration late = now - timers();
   if (late >= std::max(kLate, milliseconds(times_.probe_interval.ms / 4))) forgive(late);
@@ -133,7 +134,7 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
   check_contest(now);
   check_pull(now);
   if (!silent_leader_.empty()) probe_region_of(now, std::exchange(silent_leader_, {}));
-  if (now >= next_probe_) probe_next(now);
+  if (now >= probing_.due()) probe_next(now);
   if (now >= next_meet_) meet(now);
   if (now >= next_pull_) {
     check_refused(now);
@@ -144,6 +145,13 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
     nodes_.forget(now - kDeadKept);
   }
   tell_due_news(now);
+}
+
+// An overdue timer is left to on_tick(), which measures by it how long this process was paused.
+void Gossip::on_beat(Instant now) {
+  if (left_ || silent_until_.ms >= 0 || now > timers() || !probing_.on_beat(now)) return;
+  last_ = later_of(last_, now);
+  probe_next(now);
 }
 
 // Extends the deadlines after this process was paused for `late`. Other nodes must not be blamed
@@ -168,7 +176,7 @@ void Gossip::forgive(Duration late) {
 }
 
 Instant Gossip::timers() const {
-  Instant at = std::min({next_probe_, next_meet_, next_pull_, next_forget_});
+  Instant at = std::min({probing_.due(), next_meet_, next_pull_, next_forget_});
   for (const GossipProbe& probe : probes_) at = std::min({at, probe.ask_at, probe.deadline});
   for (const GossipNode* node : nodes_.suspects()) {
     at = earlier_of(at, earlier_of(node->suspicion->deadline(), node->suspicion->next_question()));
@@ -336,7 +344,7 @@ void Gossip::measure(Instant now, const GossipHead& ack, GossipNode& target) {
 }
 
 void Gossip::probe_next(Instant now) {
-  next_probe_ = now + milliseconds(times_.probe_interval.ms * (health_ + 1));
+  probing_.on_run(now, milliseconds(times_.probe_interval.ms * (health_ + 1)));
   if (probes_.size() >= kGossipProbesMax) return;
   // Nodes in other regions are skipped at random, so that they are probed less often.
   GossipNode* target = nodes_.next_turn(random_, [&](const GossipNode& node) {

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/base/beat.h"
 #include "health/gossip/gossip_nodes.h"
 
 namespace azimuth {
@@ -126,6 +127,8 @@ class Gossip {
   // offset travels with the next regular packet.
   void update_self(const NodeRecord& facts);
   void on_tick(Instant now, std::uint64_t bits);
+  // Starts the next regular probe if it is nearly due (health/base/beat.h).
+  void on_beat(Instant now);
   // Handles a gossip packet. `from` is the sender's "host:port", and `bits` are 64 random bits.
   void on_packet(Instant now, std::string_view from, std::string_view bytes, std::uint64_t bits);
   // Sets the amount to add to an Instant to get Unix time. Call whenever that amount may have
@@ -264,7 +267,8 @@ class Gossip {
   Instant last_;         // the latest `now` that the caller has passed in
   Duration since_1970_;  // see set_day(); 0 if unknown
 
-  Instant next_probe_, next_meet_, next_pull_, next_forget_;
+  Periodic probing_;
+  Instant next_meet_, next_pull_, next_forget_;
   Instant told_news_;  // when changed records were last pushed to other nodes
   bool news_due_ = false;
 

@@ -7,6 +7,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
+#include "health/base/beat.h"
 #include "health/base/numbers.h"
 #include "health/redis/parked.h"
 #include "health/redis/process_pulse.h"
@@ -157,6 +158,10 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
   if (silence >= silence_max() && excuses_silence(now)) return;
   if (silence >= give_up_after()) return hang_up(now, reason(), random);
   if (silence >= silence_max()) on_stuck(now, reason());
+}
+
+void RedisPilot::on_beat(Instant now) {
+  connection_.poll_at = join_beat(now, connection_.poll_at, poll_interval(now));
 }
 
 void RedisPilot::on_stuck(Instant now, std::string reason) {

@@ -158,6 +158,8 @@ class RedisPilot {
   void on_applied(Instant now, std::uint64_t offset);
   void on_copy(CopyStep step);
   void on_tick(Instant now, std::uint64_t random);
+  // Makes the next round due now, if it is due soon (health/base/beat.h).
+  void on_beat(Instant now);
   // Runs CONFIG REWRITE. The file always gets the min-replicas-to-write that blocks writes (the
   // fence), even if Redis is taking writes now. A Redis that restarts from that file thus starts
   // fenced. The file never gets azimuth's own limit for replicas (replica_buffer.h).

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "conf/defects.h"
 #include "conf/pod_name.h"
@@ -70,6 +71,10 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   wanted.expects_quorum = expects_quorum(settings);
   wanted.expects_only_quorum = expects_only_quorum(settings);
   return wanted;
+}
+
+bool is_beat(const LeadershipOutbox::Send& sent) {
+  return std::holds_alternative<Renew>(sent.message) || std::holds_alternative<Grant>(sent.message);
 }
 
 // A deliberate bug for the simulator to catch. It counts voters by gossip, not by the electorate.
@@ -335,6 +340,17 @@ void Group::take_leadership(Instant now) {
   std::set<std::string> too_old = leadership_.too_old();
   if (too_old != nodes_.too_old) hooks_.on_too_old(nodes_.too_old = std::move(too_old));
   if (outbox.view_changed) turns_.request_round();
+  if (std::ranges::any_of(outbox.sends, is_beat)) beat(now);
+}
+
+// Starts the periodic work that is nearly due (health/base/beat.h). The probes for impairment keep
+// their own times: a probe that follows a Renew would always find the primary's node running.
+void Group::beat(Instant now) {
+  gossip_.on_beat(now);
+  take_gossip(now);
+  proofs_.on_beat(now);
+  config_.on_beat(now);
+  if (redis_.started()) redis_.control().on_beat(now);
 }
 
 // Passes leadership's order on to Redis. A node without a say orders a fence instead, and so does

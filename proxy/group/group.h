@@ -244,6 +244,7 @@ class Group {
   std::uint16_t held_port() const;
   void take_gossip(Instant now);
   void take_leadership(Instant now);
+  void beat(Instant now);
   void set_lease();
   void share_view();
   void order(Instant now, const RedisOrder& wanted);

@@ -106,6 +106,12 @@ void ConfigKeeper::on_group(const GroupView& view, const GroupState& state, bool
   turns_.run();
 }
 
+void ConfigKeeper::on_beat(Instant now) {
+  if (alone_) return;
+  machine_->on_beat(now);
+  if (machine_->next_wakeup(now) <= now) turns_.run();
+}
+
 void ConfigKeeper::on_datagram(Instant now, const Envelope& envelope) {
   if (alone_) return;
   machine_->on_datagram(now, std::string(envelope.sender), envelope.body);

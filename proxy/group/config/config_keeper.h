@@ -66,6 +66,7 @@ class ConfigKeeper {
   // Call in each Group::run_round(). `state` is the node's saved state. `peers_changed` says
   // whether gossip's records have changed since the last call.
   void on_group(const GroupView& view, const GroupState& state, bool peers_changed);
+  void on_beat(Instant now);  // see health/base/beat.h
   void on_datagram(Instant now, const Envelope& envelope);
   std::string answer(std::string_view question);
   // Submits `request`, and calls `take` once with the result, unless the node stops first. The

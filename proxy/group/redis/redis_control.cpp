@@ -125,6 +125,12 @@ void RedisControl::on_tunnel_port(const TunnelPort& port) {
   carry_out();
 }
 
+void RedisControl::on_beat(Instant now) {
+  tap_.on_beat(now);
+  pilot_.on_beat(now);
+  carry_out();
+}
+
 void RedisControl::set_settings(const RedisSettings& settings) {
   const bool other_login =
       settings.username != settings_.username || settings.password != settings_.password;

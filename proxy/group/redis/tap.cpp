@@ -7,6 +7,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
+#include "health/base/beat.h"
 #include "health/base/numbers.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/base/clock.h"
@@ -68,6 +69,11 @@ void Tap::set_wanted(bool wanted) {
     client_.close();
     leave_stream();
   }
+}
+
+void Tap::on_beat(Instant now) {
+  if (attached() && join_beat(now, acknowledged_ + kAckInterval, kAckInterval) <= now)
+    arm_timer(milliseconds(0));
 }
 
 void Tap::close() {
@@ -256,6 +262,7 @@ void Tap::start_stream() {
 }
 
 void Tap::acknowledge() {
+  acknowledged_ = clock_now();
   if (hooks_.may_ack()) command({"REPLCONF", "ACK", "0"});
   arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
 }

@@ -56,6 +56,8 @@ class Tap {
   // Sets the position for the next connection's PSYNC, so that a partial resync is enough.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
+  // Makes the next ACK due now, if it is due soon (health/base/beat.h).
+  void on_beat(Instant now);
   // Turns reading in batches on or off. No hook runs inside this call. If batching is turned off
   // while input is pending, a timer reads that input afterwards.
   void allow_batches(bool allowed);
@@ -122,6 +124,7 @@ class Tap {
   // True once the replication stream has stayed up long enough for one periodic ACK. If such a
   // stream breaks, the tap reconnects without a backoff.
   bool settled_ = false;
+  Instant acknowledged_{};  // when acknowledge() last ran
 
   bool batches_allowed_ = false;
   bool batching_ = false;

@@ -28,7 +28,7 @@ constexpr Duration kRoleOverdueAfter = milliseconds(kReadLeaseRenewal.ms / 2);
 void Proofs::on_tick(Instant now) {
   if (now < next_wakeup()) return;
   const bool older = answered_epoch_ != view_.epoch && unanswered_ >= kUnansweredProofsTold;
-  ask_at_ = now + (older ? kAskOlderEvery : milliseconds(kProofEveryMs));
+  asking_.on_run(now, older ? kAskOlderEvery : milliseconds(kProofEveryMs));
   messenger_.send(view_.leader, AskOffset{static_cast<std::uint64_t>(now.ms)});
   if (answered_epoch_ == view_.epoch || ++unanswered_ != kUnansweredProofsTold) return;
   log_info("proofs_unanswered",

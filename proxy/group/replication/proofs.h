@@ -13,6 +13,7 @@
 
 #include "conf/instant.h"
 #include "conf/position.h"
+#include "health/base/beat.h"
 #include "health/leadership/leadership.h"
 #include "health/leadership/leadership_messages.h"
 #include "proxy/base/applied.h"
@@ -53,7 +54,11 @@ class Proofs {
         take_(std::move(take)) {}
 
   void on_tick(Instant now);
-  Instant next_wakeup() const { return asks() ? ask_at_ : kNever; }
+  // Asks for the next proof if it is nearly due (health/base/beat.h).
+  void on_beat(Instant now) {
+    if (asks() && asking_.on_beat(now)) on_tick(now);
+  }
+  Instant next_wakeup() const { return asks() ? asking_.due() : kNever; }
   // Returns true if the message was handled here, and the caller need not process it.
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);
   // On the leader: calls `then` with the primary's position, under the invariants above. It is
@@ -81,7 +86,7 @@ class Proofs {
   const Take take_;
 
   // The following fields are used on a replica's node.
-  Instant ask_at_{};
+  Periodic asking_;
   std::uint64_t answered_epoch_ = 0;
   unsigned unanswered_ = 0;  // the AskOffset messages sent to a primary that has never answered
   Freshness freshness_;
