@@ -112,6 +112,7 @@ Group::Hooks GroupWiring::group_hooks() {
     if (std::exchange(told, allowed) == allowed) return;
     process_.post_to_workers([allowed](Worker& each) { each.peers().allow_batches(allowed); });
   };
+  hooks.lets_tap_batch = std::bind_front(&TunnelBatch::lets_tap_batch, &process_.tunnel_batch);
   hooks.on_proof = [this](Instant asked, Position position) {
     process_.post_to_workers(
         [=](Worker& each) { each.backend().replica().on_proof(asked, position); });
@@ -248,7 +249,7 @@ void GroupWiring::serve_workers() {
       {process_.posted(std::bind_front(&Group::on_async_wanted, &group_)),
        [this, resume] { process_.post_to_workers(resume); }});
   process_.want_read_lease = process_.posted([this] { group_.want_read_lease(); });
-  process_.on_reading = process_.posted([this](bool begun) { group_.on_reading(begun); });
+  process_.end_tap_batch = process_.posted([this] { group_.end_tap_batch(); });
   process_.worker_quiet = process_.posted(std::bind_front(&GroupWiring::on_worker_quiet, this));
   process_.worker_busy =
       process_.posted([this](unsigned index, std::uint64_t hand_over, const OpenWork& work) {

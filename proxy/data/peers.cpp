@@ -20,6 +20,7 @@ Peers::Peers(Worker& worker) : worker_(worker) {
   if (worker.settings().redis) {
     relays_.emplace(worker.loop(), metrics_, process.lease, backend.redis_address());
     relays_->set_on_copy([&](const CopyNews& news) { process.on_copy(worker.index(), news); });
+    relays_->set_on_read([this] { pause_batches(); });
     relays_->set_askers([this](const SocketAddress& redis) {
       return asker(redis, worker_.settings().redis->address);
     });
@@ -148,7 +149,20 @@ void Peers::pass_on_floor(Position floor) {
 
 void Peers::allow_batches(bool allowed) {
   batches_allowed_ = allowed;
-  if (tunnel_) tunnel_->allow_batches(allowed);
+  if (tunnel_) tunnel_->set_batch(allowed ? &worker_.process().tunnel_batch : nullptr);
+}
+
+void Peers::pause_batches(uint64_t pause_ms) {
+  Process& process = worker_.process();
+  // Only the tunnel's worker can encrypt a batch, so another worker's read would overtake it.
+  if (process.tls.tunnel && !tunnel_) pause_ms = kLongBatchPauseMs;
+  const TunnelBatch::Paused paused = process.tunnel_batch.pause(worker_.now_ms() + pause_ms);
+  if (paused.wakes_tap) process.end_tap_batch();
+  if (!paused.wakes_tunnel) return;
+  if (tunnel_) return tunnel_->write_batch();
+  process.workers[0]->post([](Worker& first) {
+    if (first.peers().tunnel()) first.peers().tunnel()->write_batch();
+  });
 }
 
 void Peers::on_tick() {

@@ -52,11 +52,11 @@ class Peers {
   // Call when the local replica lacks an offset that the primary's node has announced. Passes that
   // offset on to the relays.
   void pass_on_floor(Position floor);
-  // See Relays::has_readers().
-  bool has_readers() const { return relays_ && relays_->has_readers(); }
-  // Calls TunnelListener::allow_batches() on the current tunnel, and remembers the value for any
-  // tunnel that replaces it.
+  // Whether the current tunnel, and any that replaces it, may gather writes in batches.
   void allow_batches(bool allowed);
+  // Call before a read at the local replica. Passes the gathered writes to Redis. For the next
+  // `pause_ms`, Redis and Process::applied follow each write at once.
+  void pause_batches(uint64_t pause_ms = kBatchPauseMs);
   void on_tick();
   void close();
 

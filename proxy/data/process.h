@@ -32,6 +32,7 @@
 #include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
+#include "proxy/peer/tunnel_batch.h"
 
 namespace azimuth {
 
@@ -55,6 +56,7 @@ struct Process {
   MemoryBoard memory;
   Lease lease;
   Applied applied;
+  TunnelBatch tunnel_batch;
   // Counts the local Redis's connections to its replication tunnel. Only a new connection can bring
   // a full resync.
   std::atomic<uint64_t> syncs_begun{0};
@@ -109,10 +111,8 @@ struct Process {
   std::function<void()> await_copies;
   // Call while reads at the local replica need a read lease.
   std::function<void()> want_read_lease;
-  // Reports that a worker has begun or ceased to read at the local replica, for its own clients or
-  // for other nodes. During such reads, the replica and `applied` must follow each write without
-  // delay.
-  std::function<void(bool begun)> on_reading;
+  // Call when a pause of `tunnel_batch` says that the tap must end its batch.
+  std::function<void()> end_tap_batch;
   // Reports an event on a tunnel (a replication connection between nodes) that ends at the local
   // Redis.
   std::function<void(unsigned worker, CopyNews news)> on_copy;

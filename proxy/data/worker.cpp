@@ -56,10 +56,6 @@ void Worker::end_turn() {
   if (backend_.succession().announces()) backend_.succession().check_ready();
   const bool drained = draining() && drain_.check_done();
   if (Links* const links = peers_.links()) links->flush();
-  if (process_.on_reading && reading_ != (backend_.replica().awake() || peers_.has_readers())) {
-    reading_ = !reading_;
-    process_.on_reading(reading_);
-  }
   pool.free_closed();
   if (drained) [[unlikely]]
     end();

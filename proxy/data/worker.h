@@ -147,7 +147,6 @@ class Worker {
   Mailbox<Worker> mailbox_;
   uint32_t turn_us_ = 0;
   bool turn_timed_ = false;
-  bool reading_ = false;  // as last told to Process::on_reading
   bool ended_ = false;
 
   std::vector<std::unique_ptr<Listener>> listeners_;

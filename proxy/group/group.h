@@ -81,6 +81,8 @@ class Group {
     std::function<void(std::uint32_t delay_us)> on_write_delay;
     // Whether the local replica may get its writes in batches. Also called if that is unchanged.
     std::function<void(bool allowed)> allow_batches = [](bool) {};
+    // See TunnelBatch::lets_tap_batch().
+    std::function<bool(std::uint64_t now_ms)> lets_tap_batch = [](std::uint64_t) { return true; };
     // On the leader: the nodes that should get their full copy from a nearer member instead.
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
@@ -148,8 +150,8 @@ class Group {
   void expect_aof() { redis_.expect_aof(); }
   // See MemberRedis::note_changed_files(). Call it before start().
   void note_changed_files() { redis_.note_changed_files(); }
-  // Reads at the replica have begun, or ceased, at one worker.
-  void on_reading(bool begun);
+  // Call when a read at the replica has paused the batches (proxy/peer/tunnel_batch.h).
+  void end_tap_batch();
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
   // The switchover is waiting for a request of `client`; empty: of no client.
@@ -342,6 +344,7 @@ class Group {
   ReadLeaseKeeper read_leases_;
   Announcer announcer_;
   Timer announcer_timer_;
+  bool announces_late_ = false;  // see announce()
   Merges merges_;
   HistoryKeeper history_;
   QuorumOnlyKeeper quorum_only_;
@@ -351,7 +354,6 @@ class Group {
   std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a StatefulSet's pod
   // Shutdown has begun. has_say() is unaffected, so a primary can still switch over.
   bool will_stop_ = false;
-  int reading_workers_ = 0;  // see on_reading()
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads

@@ -48,6 +48,9 @@ void Group::start_redis(const TlsContexts& tls) {
     if (!turns_.closing() && leadership_.next_wakeup() <= clock_now()) on_tick();
   };
   hooks.on_applied = std::bind_front(&Group::on_applied, this);
+  hooks.may_batch = [this] {
+    return published_.leading || hooks_.lets_tap_batch(uv_now(turns_.loop()));
+  };
   hooks.on_want_tunnel = hooks_.want_tunnel;
   hooks.forks = [this] { return std::span<const Fork>(state().forks); };
   hooks.before_commands = [this] { leave_.found().add(redis_.control().pilot().found()); };
@@ -83,6 +86,10 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset, std::strin
 
 void Group::announce() {
   catch_up();
+  // Writes for which the tap's socket had no room are given a moment to make this tick. Otherwise
+  // they would be announced a whole tick late.
+  announces_late_ = !announces_late_ && redis_.control().tap_may_lag();
+  if (announces_late_) return announcer_timer_.start(1);
   announcer_.on_tick(*topology_, lease_.holds(published_.epoch));
   // While writes keep coming, only back-pressure needs turns. The turn after the last write brings
   // the final offset into gossip and status.
@@ -95,10 +102,9 @@ void Group::catch_up() {
 }
 
 // Whether anything must hear of each write at once. Whatever needs the offset only now and
-// then calls catch_up() instead.
+// then calls catch_up() instead, and readers pause the batches by themselves.
 bool Group::is_offset_awaited(Instant now) const {
-  if (!published_.leading)
-    return !published_.leader_ready || reading_workers_ != 0 || copies_.asked(now);
+  if (!published_.leading) return !published_.leader_ready || copies_.asked(now);
   return !leads_steadily() || !announcer_.ticking() || merges_.times_writes() ||
          checkpoints_.hurries(now) || published_.quorum_copies <= 1;
 }
@@ -110,9 +116,8 @@ void Group::decide_batches(Instant now) {
   hooks_.allow_batches(allowed && !published_.leading);
 }
 
-void Group::on_reading(bool begun) {
-  reading_workers_ += begun ? 1 : -1;
-  decide_batches(clock_now());
+void Group::end_tap_batch() {
+  if (redis_.started()) redis_.control().end_tap_batch();
 }
 
 void Group::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {

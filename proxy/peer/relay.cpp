@@ -199,12 +199,10 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   // Until PSYNC everything passes; that waits for the judgement, and for its turn.
   void on_stream_data(const BlockRef& block, std::string_view bytes) override {
-    constexpr std::uint64_t kReadersStayMs = 2000;
     used_ms_ = uv_now(owner_.loop_);
     // The opener is alive and is now owed a reply, even if its `busy` is delayed on a long line.
     if (shared && owner_.lead_.holding && !work_) work_ = OpenWork{};
-    if (kind == StreamKind::kReads)
-      owner_.reads_.active_until_ms = uv_now(owner_.loop_) + kReadersStayMs;
+    if (kind == StreamKind::kReads) owner_.hooks_.on_read();
     if (!sync_) return queue(block, bytes);
     if (sync_->through()) return pass(bytes);
     pass(sync_->on_replica(bytes));
@@ -392,6 +390,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     before_answer();
     if (standby_ && epoch != kNextEpoch && standby_frames_.feed(bytes)) standby_.reset();
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
+    if (sync_ && epoch == owner_.fed_epoch_) owner_.hooks_.on_read();
   }
   void on_passed(std::string_view bytes) override {
     if (asker_ && frames_.feed(bytes)) asker_->ask(*this, frames_.count());

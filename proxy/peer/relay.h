@@ -160,8 +160,9 @@ class Relays final : public StreamHost {
   void refuse(StreamKind kind, std::uint64_t epoch);
   // While set, the lease counts as missing: Redis may still be fenced, or have another history.
   void set_lapsed(bool lapsed) { lead_.lapsed = lapsed; }
-  // Other nodes have lately read at the local replica, or replicate from it.
-  bool has_readers() const { return tunnels_ != 0 || uv_now(loop_) < reads_.active_until_ms; }
+  // `on_read` is called before another node's reads go to the local replica, and when that replica
+  // passes writes on to another.
+  void set_on_read(std::function<void()> on_read) { hooks_.on_read = std::move(on_read); }
   // At most so many, tunnels apart.
   void set_most(std::size_t relays) { most_ = relays; }
   // The machine of the local Redis is gone without a word: as if that had closed them all.
@@ -193,7 +194,6 @@ class Relays final : public StreamHost {
   struct {
     std::uint64_t epoch = 0;
     bool detached = false, vacant = false;
-    std::uint64_t active_until_ms = 0;
     Position floor;  // see raise_floor()
     // Others never hear of an epoch whose winner was not promoted.
     bool serves(std::uint64_t asked) const {
@@ -208,6 +208,7 @@ class Relays final : public StreamHost {
     std::function<void(const CopyNews&)> on_copy;
     FindAsker find_asker;
     AnswerNote answer_proofs;
+    std::function<void()> on_read = [] {};
   } hooks_;
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;

@@ -218,6 +218,7 @@ void Pipe::finish(StreamEnd end) {
   if (finished_) return;
   finished_ = true;
   if (end == StreamEnd::kRefused && !connecting_ && !asking_) read_last_words();
+  before_close();
   socket_.close();
   if (stream_ != nullptr) std::exchange(stream_, nullptr)->end(end, written_);
   on_finished();

@@ -92,6 +92,8 @@ class Pipe : public StreamUser {
   void let_pass();
   // There is something to flush().
   virtual void on_queued() { flush(); }
+  // The pipe has finished, and its socket is about to be closed.
+  virtual void before_close() {}
   // Both sides are gone; the owner frees the pipe, but not before this turn is over.
   virtual void on_finished() {}
 

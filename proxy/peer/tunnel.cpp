@@ -23,12 +23,16 @@ constexpr const char* kGivenUp =
 // One connection of the local Redis.
 class TunnelListener::Tunnel final : public Pipe {
  public:
-  Tunnel(TunnelListener& port, int fd) : Pipe(port.links_.loop(), port.scratch_), port_(port) {
+  Tunnel(TunnelListener& port, int fd)
+      : Pipe(port.links_.loop(), port.scratch_),
+        plain_fd(port.tls_ ? TunnelBatch::kNoSocket : fd),
+        port_(port) {
     sync_.connection = port_.epoch_ << 24U | (++port_.accepted_ & 0xffffffU);
     attach_accepted(fd, port_.tls_);
   }
 
   using Pipe::connecting;  // its TLS handshake has not ended
+  using Pipe::queue_copy;
   bool begun() const { return gate_ != nullptr; }
   void begin() {
     gate_ = std::make_unique<SyncGate>(port_.replid_, port_.announced_);
@@ -45,7 +49,7 @@ class TunnelListener::Tunnel final : public Pipe {
   }
   void call_off() {
     called_off_ = true;
-    if (!port_.cut_) flush();
+    if (!port_.cut_) port_.write_batch();
     finish(StreamEnd::kDone);
   }
 
@@ -57,8 +61,11 @@ class TunnelListener::Tunnel final : public Pipe {
       queue_copy(released);
       watch(released);
     }
-    queue(block, bytes.substr(0, n));
-    if (!watched_ || !port_.joins_batch(bytes)) port_.write_batch();
+    if (!watched_ || midway() || !port_.joins_batch(*this, bytes.substr(0, n))) {
+      port_.take_batch();
+      queue(block, bytes.substr(0, n));
+      port_.write_batch();
+    }
     watch(bytes.substr(0, n));
     if (gate_->verdict() != SyncVerdict::kRefused) return;
     const std::string why = gate_->why();
@@ -71,6 +78,7 @@ class TunnelListener::Tunnel final : public Pipe {
 
   void on_stream_end(StreamEnd end, std::uint64_t delivered) override {
     far_ended_ = true;
+    port_.write_batch();
     Pipe::on_stream_end(end, delivered);
   }
 
@@ -82,9 +90,14 @@ class TunnelListener::Tunnel final : public Pipe {
     tell(SyncNews::Kind::kNote);
   }
 
+  const int plain_fd;
+
  private:
   bool may_write() override { return !port_.cut_; }
   void on_queued() override {}  // on_stream_data() decides when to write
+  void before_close() override {
+    if (port_.batch_.tunnel == this) port_.take_batch();
+  }
   void on_connected() override { port_.begin_all(); }
   void on_not_connected(const Wire& wire) override {
     const std::string& fault = wire.tls()->fault();
@@ -249,23 +262,34 @@ void TunnelListener::set_release(const ServerRelease& release) {
   begin_all();
 }
 
-void TunnelListener::allow_batches(bool allowed) {
-  if (std::exchange(batch_.allowed, allowed) && !allowed) write_batch();
+void TunnelListener::set_batch(TunnelBatch* batch) {
+  if (batch == batch_.shared) return;
+  write_batch();
+  batch_.shared = batch;
 }
 
 // The next bytes normally end a batch that is due. The timer only ends the last one.
-bool TunnelListener::joins_batch(std::string_view bytes) {
+bool TunnelListener::joins_batch(Tunnel& tunnel, std::string_view bytes) {
   const std::uint64_t now_ms = links_.now_ms();
   const bool quick = now_ms - std::exchange(batch_.last_ms, now_ms) < kTunnelBatchMs;
   if (batch_.bytes == 0) batch_.first_ms = now_ms;
   batch_.bytes += bytes.size();
   const bool due = now_ms - batch_.first_ms >= kTunnelBatchMs || batch_.bytes >= kTunnelBatchBytes;
-  if (!batch_.allowed || !quick || due || asks_for_ack(bytes)) return false;
+  if (batch_.shared == nullptr || !quick || due || asks_for_ack(bytes)) return false;
+  if (batch_.tunnel != nullptr && batch_.tunnel != &tunnel) return false;
+  if (!batch_.shared->add(now_ms, tunnel.plain_fd, bytes)) return false;
+  batch_.tunnel = &tunnel;
   batch_.timer.start_within(kTunnelBatchMs + 1);
   return true;
 }
 
+void TunnelListener::take_batch() {
+  if (Tunnel* const tunnel = std::exchange(batch_.tunnel, nullptr))
+    tunnel->queue_copy(batch_.shared->take());
+}
+
 void TunnelListener::write_batch() {
+  take_batch();
   batch_.bytes = 0;
   batch_.timer.stop();
   for (const auto& each : tunnels_) each->flush();  // which ends none before cut()

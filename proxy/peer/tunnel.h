@@ -29,6 +29,7 @@
 #include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay_sync.h"
+#include "proxy/peer/tunnel_batch.h"
 
 namespace azimuth {
 
@@ -58,9 +59,11 @@ class TunnelListener {
   void set_release(const ServerRelease& release);
   // Where it could accept nothing, for want of descriptors, it tries again.
   void accept_again();
-  // Whether small writes that come in quick succession may gather for up to 4 ms, so that Redis
-  // wakes once for all of them. If not, those that have gathered are written now.
-  void allow_batches(bool allowed);
+  // Lets small writes that come in quick succession gather in `batch` for up to 4 ms. `batch` must
+  // outlive this listener, and serve no other. Null ends the batches.
+  void set_batch(TunnelBatch* batch);
+  // Writes all that has gathered.
+  void write_batch();
   // Closes everything at once; accepts nothing any more.
   void cut();
 
@@ -73,8 +76,9 @@ class TunnelListener {
   class Tunnel;
   void on_accept(int fd);
   void end_all();
-  bool joins_batch(std::string_view bytes);
-  void write_batch();
+  bool joins_batch(Tunnel& tunnel, std::string_view bytes);
+  // Moves the batch to its tunnel's own queue.
+  void take_batch();
   // Those that are held go on, as soon as they may.
   void begin_all();
 
@@ -91,7 +95,8 @@ class TunnelListener {
   CopyRetry retry_;
   Timer retry_timer_;
   struct {
-    bool allowed = false;
+    TunnelBatch* shared = nullptr;
+    Tunnel* tunnel = nullptr;  // for which `shared` may hold bytes
     std::size_t bytes = 0;
     std::uint64_t first_ms = 0, last_ms = 0;  // when its first bytes came, and when any last did
     Timer timer;

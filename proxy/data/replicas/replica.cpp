@@ -25,6 +25,15 @@ constexpr uint64_t kFarPatienceMs = 500;
 // How long a read waits for its floor at least, if the primary is in another region.
 constexpr uint64_t kFarWaitMs = 50;
 
+// Whether a read may go to the primary just because batches keep the replica's known offset about
+// 15 ms behind. A read waits for its floor, but not for a limit on staleness.
+bool is_hurt_by_batches(const Session& session, const ReadSettings& reads) {
+  constexpr uint32_t kTightBoundMs = 100;
+  if (session.consistency == Consistency::kBoundedStaleness)
+    return !session.bound_in_writes && session.staleness_bound < kTightBoundMs;
+  return reads.wait_ms == 0 || reads.lag_bytes_max < kMiB;
+}
+
 }  // namespace
 
 Replica::Replica(Backend& backend)
@@ -361,6 +370,10 @@ void Replica::note_reader(const Client& client) {
   last_read_ms_ = worker_.now_ms();
   last_reader_ = client.identity;
   start_timer();
+  if (next_door()) {
+    const bool hurt = is_hurt_by_batches(client.session, worker_.settings().reads);
+    worker_.peers().pause_batches(hurt ? kLongBatchPauseMs : kBatchPauseMs);
+  }
   if (leases_.applies(client)) want_lease(client);
 }
 
@@ -515,6 +528,7 @@ void Replica::watch(const Client& client, const Waiter& waiter, bool first) {
     if (!there(seat) || (waiter.seat != kNoSeat && seat != waiter.seat)) continue;
     ReplicaUpstream* const upstream = connection(client, seat);
     if (places_[seat].near) {
+      worker_.peers().pause_batches();
       worker_.process().applied.want(worker_.index(), waiter.floor.offset);
       // If the offset was applied just before want(), nobody else would wake this worker.
       if (applied(seat) >= waiter.floor.offset) worker_.wake();

@@ -92,6 +92,7 @@ class RedisClient {
   void ask(const Commands& commands, const TakeReply& take);
   // Reads the input that has arrived, without waiting for the loop to report it.
   void read() { socket_.read(); }
+  void set_batching(bool on) { socket_.set_batching(on); }
 
   bool connected() const { return socket_.connected(); }
   const RedisSocket& socket() const { return socket_; }

@@ -84,6 +84,7 @@ Tap::Hooks RedisControl::tap_hooks() {
     const bool commanded = pilot_.facts().alive || !pilot_.facts().master;
     return commanded && hooks_.may_ack();
   };
+  hooks.may_batch = hooks_.may_batch;
   hooks.random = [this] { return random_(); };
   hooks.on_trouble = [this](const RedisTrouble& reason) {
     pilot_.on_tap_trouble(clock_now(), reason);

@@ -56,6 +56,8 @@ class RedisControl {
     std::function<void()> before_commands;
     // Optional. Called when a client has bypassed azimuth and sent REPLICAOF to Redis.
     std::function<void(const std::string& warning)> on_repointed = {};
+    // See Tap::Hooks::may_batch.
+    std::function<bool()> may_batch = [] { return true; };
     // Returns the fork table.
     std::function<std::span<const Fork>()> forks = [] { return std::span<const Fork>(); };
   };
@@ -118,10 +120,11 @@ class RedisControl {
     };
   }
   bool tap_attached() const { return tap_.attached(); }
-  // allow_tap_batches() lets the tap read the replication stream in batches. catch_up() makes the
-  // tap read the pending batch now.
+  // The tap's batches. See Tap's allow_batches(), catch_up(), end_batch() and may_lag().
   void allow_tap_batches(bool allowed) { tap_.allow_batches(allowed); }
   void catch_up() { tap_.catch_up(); }
+  void end_tap_batch() { tap_.end_batch(); }
+  bool tap_may_lag() const { return tap_.may_lag(); }
 
  private:
   RedisClient::Hooks client_hooks();

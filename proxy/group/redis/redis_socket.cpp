@@ -11,6 +11,11 @@ namespace {
 
 constexpr std::size_t kReadBytes = 64 * kKiB;
 constexpr int kReadsPerTurn = 8;
+// Far smaller than a TCP socket's buffer, so that a batch never backs up into Redis.
+constexpr int kTcpBatchBytes = 16 * kKiB;
+// A UNIX socket's buffer counts about 1 KiB for each send(). With Linux's default size, it can be
+// full after 170 commands of 20 bytes.
+constexpr std::size_t kUnixFullBytes = 3 * kKiB;
 
 }  // namespace
 
@@ -19,6 +24,7 @@ RedisSocket::RedisSocket(uv_loop_t* loop, Hooks hooks) : loop_(loop), hooks_(std
 int RedisSocket::open(const SocketAddress& address, const TlsTarget& tls) {
   close();
   if (const int error = socket_.dial(loop_, address, tls, this); error != 0) return error;
+  is_unix_ = address.family() == AF_UNIX && socket_->tls() == nullptr;
   update_poll();
   return 0;
 }
@@ -44,20 +50,27 @@ void RedisSocket::pause(bool paused) {
   if (connected_ && std::exchange(paused_, paused) != paused) update_poll();
 }
 
-void RedisSocket::set_wake_bytes(int bytes) const {
-  if (connected_) ::setsockopt(fd(), SOL_SOCKET, SO_RCVLOWAT, &bytes, sizeof(bytes));
+void RedisSocket::set_batching(bool on) {
+  if (!connected_) return;
+  if (is_unix_) {
+    unix_batch_ = on ? UnixBatch::kGathering : UnixBatch::kOff;
+    return update_poll();
+  }
+  const int bytes = on ? kTcpBatchBytes : 1;
+  ::setsockopt(fd(), SOL_SOCKET, SO_RCVLOWAT, &bytes, sizeof(bytes));
 }
 
 void RedisSocket::close() {
   socket_.close();
-  connected_ = paused_ = false;
+  connected_ = paused_ = is_unix_ = false;
+  unix_batch_ = UnixBatch::kOff;
   out_.clear();
 }
 
 void RedisSocket::update_poll() {
   const bool writes = !connected_ || has_unsent();
-  const int events =
-      (connected_ && !paused_ ? Wire::kReadable : 0) | (writes ? Wire::kWritable : 0);
+  const int input = unix_batch_ == UnixBatch::kGathering ? Wire::kHungUp : Wire::kReadable;
+  const int events = (connected_ && !paused_ ? input : 0) | (writes ? Wire::kWritable : 0);
   socket_.watch(events, [](void* owner, int status, int ready) {
     static_cast<RedisSocket*>(owner)->on_poll(status, ready);
   });
@@ -74,7 +87,7 @@ void RedisSocket::on_poll(int status, int events) {
   if ((events & Wire::kWritable) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
   // Read Redis's remaining output before reporting an error. `connected_` is checked again
   // afterwards, because a hook may have closed the connection or started a new one.
-  if (status < 0 || (events & Wire::kReadable) != 0) read();
+  if (status < 0 || (events & (Wire::kReadable | Wire::kHungUp)) != 0) read();
   if (connected_ && sent < 0) return lost(sent);
   if (connected_ && status < 0) lost(socket_->take_error(status));
 }
@@ -89,16 +102,21 @@ ssize_t RedisSocket::flush() {
 
 void RedisSocket::read() {
   std::array<char, kReadBytes> bytes;
+  std::size_t total = 0;
   for (int i = 0; i < kReadsPerTurn && connected_ && !paused_; ++i) {
     const ssize_t n = socket_->read(bytes.data(), bytes.size());
-    if (n == -EAGAIN) return;
+    if (n == -EAGAIN) break;
     if (n <= 0) return lost(n);
+    total += static_cast<std::size_t>(n);
     hooks_.on_bytes({bytes.data(), static_cast<std::size_t>(n)});
     // A short read means that the socket is drained, except with TLS, where a read also stops short
     // after many small records.
     if (static_cast<std::size_t>(n) < bytes.size() && (!connected_ || socket_->tls() == nullptr))
-      return;
+      break;
   }
+  if (unix_batch_ == UnixBatch::kOff || total == 0) return;
+  unix_batch_ = total >= kUnixFullBytes ? UnixBatch::kFull : UnixBatch::kGathering;
+  update_poll();
 }
 
 void RedisSocket::lost(ssize_t error) {

@@ -7,6 +7,7 @@
 #include <uv.h>
 
 #include <cerrno>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -43,9 +44,12 @@ class RedisSocket {
   void send(std::string_view bytes);
   // Pauses or resumes reading. A new connection starts unpaused.
   void pause(bool paused);
-  // Makes input wake the event loop only once `bytes` bytes have arrived, or the connection has
-  // ended. The threshold of a new connection is 1 byte. The call has no effect on a UNIX socket.
-  void set_wake_bytes(int bytes) const;
+  // While batching, a trickle of input does not wake the loop, so the owner must call read() from
+  // time to time. The connection's end still wakes it. So do 16 KiB over TCP, and on a UNIX socket
+  // any input while was_full(). A new connection does not batch.
+  void set_batching(bool on);
+  // While batching on a UNIX socket: whether the last input may have filled the socket's buffer.
+  bool was_full() const { return unix_batch_ == UnixBatch::kFull; }
   // Reads the input that has arrived, and calls the hooks.
   void read();
   void close();
@@ -64,6 +68,9 @@ class RedisSocket {
   int error() const { return error_; }
 
  private:
+  // Epoll ignores SO_RCVLOWAT on a UNIX socket, so input is not watched at all in kGathering.
+  enum class UnixBatch : std::uint8_t { kOff, kGathering, kFull };
+
   void on_poll(int status, int events);
   ssize_t flush();
   void update_poll();
@@ -75,6 +82,8 @@ class RedisSocket {
   int error_ = 0;
   bool connected_ = false;
   bool paused_ = false;
+  bool is_unix_ = false;
+  UnixBatch unix_batch_ = UnixBatch::kOff;
   std::string out_;
 };
 

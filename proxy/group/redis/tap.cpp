@@ -27,9 +27,6 @@ constexpr Duration kBatchGapMax = milliseconds(4);
 // by the timer that announces the primary's offset to other nodes (Announcer in
 // replication/proofs.h).
 constexpr std::uint64_t kBatchMs = 10;
-// This many unread bytes wake the loop even while batching. The value is far smaller than a
-// socket's buffer, so that the stream never backs up into Redis.
-constexpr int kBatchBytes = 16 * kKiB;
 
 // The n-th word of a line, counted from 0.
 std::string_view word(std::string_view line, int n) {
@@ -99,14 +96,19 @@ void Tap::catch_up() {
 void Tap::plan_next_read() {
   const Instant before = std::exchange(read_at_, clock_now());
   if (!batches_allowed_ || (!batching_ && read_at_ - before > kBatchGapMax)) return;
-  if (!std::exchange(batching_, true)) client_.socket().set_wake_bytes(kBatchBytes);
+  if (!hooks_.may_batch()) return stop_batching();
+  if (!std::exchange(batching_, true)) client_.set_batching(true);
   batch_timer_.start(kBatchMs);
 }
 
 void Tap::on_batch_due() {
   const std::uint64_t before = applied_;
   if (batches_allowed_) catch_up();
-  if (applied_ != before) return;
+  if (applied_ == before) end_batch();
+}
+
+void Tap::end_batch() {
+  if (!batching_) return;
   stop_batching();
   // Read explicitly. Before Linux 4.18, epoll does not report input that was already waiting when
   // SO_RCVLOWAT was lowered.
@@ -114,7 +116,7 @@ void Tap::on_batch_due() {
 }
 
 void Tap::stop_batching() {
-  if (std::exchange(batching_, false)) client_.socket().set_wake_bytes(1);
+  if (std::exchange(batching_, false)) client_.set_batching(false);
   batch_timer_.stop();
 }
 

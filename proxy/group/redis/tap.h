@@ -5,8 +5,8 @@
 //     ^__________ lost or refused: retry after a pause, if the tap is wanted _____|
 //
 // While writes come fast and nobody waits for the offset, the tap reads in batches: the stream
-// gathers in the socket until catch_up(), for 10 ms or 16 KiB at most. A disconnect is still
-// noticed at once.
+// gathers in the socket until catch_up(), for 10 ms at most (RedisSocket::set_batching). A
+// disconnect is still noticed at once.
 //
 // Invariants: the tap only ever ACKs offset 0, so it never counts as a durable copy. The tap ACKs
 // only while may_ack returns true. So if azimuth freezes or loses its lease, min-replicas-max-lag
@@ -45,6 +45,8 @@ class Tap {
     std::function<std::uint64_t()> random;
     // Called when Redis refuses PSYNC, with the reason and advice for the operator.
     std::function<void(const RedisTrouble&)> on_trouble;
+    // Asked before each batch that allow_batches() permits.
+    std::function<bool()> may_batch = [] { return true; };
   };
 
   Tap(uv_loop_t* loop, Hooks hooks);
@@ -63,11 +65,15 @@ class Tap {
   void allow_batches(bool allowed);
   // Reads the batch that has gathered, if any, and calls the hooks.
   void catch_up();
+  // Like catch_up(), and the next input wakes the loop.
+  void end_batch();
   // Closes the tap permanently. It is safe to call this more than once.
   void close();
 
   bool attached() const { return phase_ == Phase::kStream; }
   bool batching() const { return batching_; }
+  // Whether Redis may still hold writes that did not fit into the last batch.
+  bool may_lag() const { return client_.socket().was_full(); }
 
  private:
   enum class Phase : std::uint8_t {
