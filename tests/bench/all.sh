@@ -1,5 +1,5 @@
 #!/bin/bash
-# All figures of results.md in one run of at most 65 minutes, the most important first. Run it as root on an idle machine.
+# All figures of results.md in one run of at most 70 minutes, the most important first. Run it as root on an idle machine.
 #
 #   tests/bench/all.sh DIR [--predixy PATH]
 #
@@ -7,7 +7,7 @@
 # A step that fails does not stop the others, but makes the exit code 1. AZIMUTH names another binary than
 # build/release/azimuth, and STEPS="tls zones" runs only those steps.
 set -u
-readonly budget_s=3900 grace_s=15
+readonly budget_s=4200 grace_s=15
 
 if ! [[ $# -eq 1 || ($# -eq 3 && $2 == --predixy && -x $3) ]] || [[ $1 == -* ]]; then
   echo "usage: $0 DIR [--predixy PATH]" >&2
@@ -71,6 +71,8 @@ step tls 115 tls.py
 step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
 step workloads 115 workloads.py
+step write_cost 150 write_cost.py
+step flood 130 flood.py
 step fairness 180 fairness.py
 step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step short_lease 40 failover.py --only machine --lease-ms 300 --rounds 15

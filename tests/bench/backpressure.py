@@ -17,6 +17,7 @@ sys.path[:0] = [os.path.join(HERE, "..", "e2e"), os.path.join(HERE, "..", "fault
 import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from harness import wait_until  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 from slow_replica import BIN_S, Load, SlowReplica, offset_of  # noqa: E402
 
 QUIET_S, AFTER_S = 10, 10
@@ -68,7 +69,7 @@ class Sampler(threading.Thread):
 
 
 def measure(stage, options):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, **SHIPPED.cluster()) as cluster:
         primary = cluster.wait_whole()
         slow, other = [node for node in cluster.nodes if node is not primary]
         loads = [Load(primary.listen_port, "SET", options.clients, options.bytes),

@@ -6,9 +6,11 @@ event. Not part of CI: its numbers are the machine's.
     /usr/bin/python3 tests/bench/failover.py --azimuth build/release/azimuth [--rounds 50] [--lease-ms 300]
 
 `--only switchover` runs the rows with that word. One of them has a crowd of blocked clients and subscribers.
+`--before BINARY` adds a row for another release below each of azimuth's. The two take turns, except with the crowd.
 """
 import collections
 import contextlib
+import copy
 import os
 import resource
 import signal
@@ -27,7 +29,9 @@ from cluster import Cluster, ClusterNode  # noqa: E402
 from harness import RedisServer, Stage, free_port, spawn, wait_until  # noqa: E402
 from load import Loops, Repeater  # noqa: E402
 from resp import Client, Closed  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 
+BEFORE = "... with the other release"
 SENTINELS = 3
 DOWN_AFTER_MS = 1000
 CROWD, CHANNELS = 1000, 50  # so many clients block, and as many subscribe to one of the channels
@@ -81,22 +85,28 @@ def measure(asker, event):
     return asker.gap_ms(began, time.monotonic())
 
 
-def azimuth_rounds(stage, rounds, event, elsewhere, text):
-    """event(cluster, primary) -> what brings it back. `elsewhere`: the writer is at another node."""
-    gaps, errors = [], 0
-    with Cluster(stage, text=text) as cluster:
-        for _ in range(rounds):
-            primary = cluster.wait_whole()
-            node = next(each for each in cluster.nodes if (each is not primary) == elsewhere)
-            asker = Asker(lambda: node.client(timeout=60))
-            asker.start()
-            back = []
-            gaps.append(measure(asker, lambda: back.append(event(cluster, primary))))
-            asker.over.set()
-            asker.join(60)
-            errors += asker.errors
-            back[0]()
-    return gaps, errors
+def azimuth_round(cluster, event, elsewhere):
+    """Returns the gap and the number of errors. event(cluster, primary) returns a function that undoes the event.
+    `elsewhere`: the writer is not at the primary's node."""
+    primary = cluster.wait_whole()
+    node = next(each for each in cluster.nodes if (each is not primary) == elsewhere)
+    asker = Asker(lambda: node.client(timeout=60))
+    asker.start()
+    back = []
+    gap = measure(asker, lambda: back.append(event(cluster, primary)))
+    asker.over.set()
+    asker.join(60)
+    back[0]()
+    cluster.wait_whole()  # The recovery must not disturb another cluster's round.
+    return gap, asker.errors
+
+
+def azimuth_rounds(stages, rounds, event, elsewhere, text):
+    """Returns the gaps and the number of errors for each stage. Each has a cluster, and the clusters take turns."""
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(Cluster(stage, text=text, **SHIPPED.cluster())) for stage in stages]
+        played = [[azimuth_round(cluster, event, elsewhere) for cluster in clusters] for _ in range(rounds)]
+    return [([gap for gap, _ in each], sum(errors for _, errors in each)) for each in zip(*played)]
 
 
 def redis_killed(_, primary):
@@ -173,7 +183,7 @@ def crowded_rounds(stage: Stage, name: str, text: str) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     gaps, errors, rounds = [], 0, stage.options.rounds
     outcomes: collections.Counter[str] = collections.Counter()
-    with Cluster(stage, text=text) as cluster:
+    with Cluster(stage, text=text, **SHIPPED.cluster()) as cluster:
         for _ in range(rounds):
             primary = cluster.wait_whole()
             crowd = Crowd(cluster, primary)
@@ -197,7 +207,7 @@ class Sentinel:
     """Redis's own: a primary, two replicas, three sentinels."""
 
     def __init__(self):
-        self.redis = [RedisServer() for _ in range(3)]
+        self.redis = [RedisServer(*SHIPPED.redis) for _ in range(3)]
         for replica in self.redis[1:]:
             with replica.connect() as client:
                 assert client.cmd("REPLICAOF", "127.0.0.1", self.redis[0].port) == "OK"
@@ -283,9 +293,13 @@ def main():
         parser.add_argument("--rounds", type=int, default=50)
         parser.add_argument("--sentinel-rounds", type=int, default=0, help="0: as many")
         parser.add_argument("--lease-ms", type=int, default=0, help="cluster.lease_ms; 0: the default")
+        parser.add_argument("--before", metavar="BINARY", help="another release, to compare with")
 
     options = harness.parse_options(__doc__, add)
-    stage = Stage(options)
+    stages = [Stage(options)]
+    if options.before:
+        stages.append(copy.copy(stages[0]))
+        stages[1].binary = options.before
     version = subprocess.run([options.azimuth, "--version"], capture_output=True, text=True).stdout.strip()
     text = f"lease_ms = {options.lease_ms}" if options.lease_ms else ""
     print(f"{version}, {text or 'default settings'}; write gap in ms, errors a round; "
@@ -301,10 +315,12 @@ def main():
     ]
     for name, event, elsewhere in rows:
         if any(word in name for word in options.only):
-            report(name, azimuth_rounds(stage, options.rounds, event, elsewhere, text))
+            for title, measured in zip((name, BEFORE), azimuth_rounds(stages, options.rounds, event, elsewhere, text)):
+                report(title, measured)
     crowded = "switchover, crowd, writer elsewhere"
     if any(word in crowded for word in options.only):
-        crowded_rounds(stage, crowded, text)
+        for title, stage in zip((crowded, BEFORE), stages):
+            crowded_rounds(stage, title, text)
     if any(word in "sentinel" for word in options.only):
         report(f"sentinel, down-after {DOWN_AFTER_MS} ms",
                sentinel_rounds(options.sentinel_rounds or options.rounds))

@@ -28,6 +28,7 @@ from player import VALUE, Script, keys, play, step  # noqa: E402
 from report import markdown_table  # noqa: E402
 from resp import Client, RespError  # noqa: E402
 from routes import MEMBER, MEMBERS, PRIMARY, SIDECAR, USER, Route, start_servers, through_cluster  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 
 ROUND_TRIP_MS, LATE_MS = 1, 15
 THIRD = MEMBERS[2]
@@ -129,7 +130,7 @@ ROWS: list[tuple[str, str, Callable[[list[float]], str]]] = [
 
 
 def start_cluster(stack: contextlib.ExitStack, stage: harness.Stage, binary: str) -> regions.Regions:
-    cluster = regions.Regions(stage, MEMBERS, (), [SIDECAR], between_zones=True, redis=USER, start=False)
+    cluster = regions.Regions(stage, MEMBERS, (), [SIDECAR], between_zones=True, start=False, **SHIPPED.cluster(*USER))
     stack.callback(cluster.stop)
     for node in cluster.nodes:
         node.binary = binary
@@ -144,7 +145,7 @@ def through_azimuth(cluster: regions.Regions, *greeting: Sequence[str]) -> Colum
 
 
 def with_plain_replicas(stage: harness.Stage, lines: regions.Lines) -> Column:
-    (primary,), replicas = start_servers(stage, lines, "cluster")
+    (primary,), replicas = start_servers(stage, lines, "cluster", *SHIPPED.redis)
     writes = Route(lines, dict.fromkeys(lines.hosts, [primary.address]), [], len(replicas))
     writes.settle()
     nearest = {PRIMARY: primary, MEMBER: replicas[0], SIDECAR: replicas[0], THIRD: replicas[1]}

@@ -34,6 +34,7 @@ from machine import cpu_ns, median_interval, ratio_text  # noqa: E402
 from netns import PlacedNode  # noqa: E402
 from reading import reads  # noqa: E402
 from resp import Client, RespError  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 
 KEYS, VALUE = 1000, "x" * 100
 POOL = 20  # connections at each node
@@ -206,7 +207,7 @@ class Traffic(contextlib.ExitStack):
 @contextlib.contextmanager
 def started(stage: Stage, binary: str, layout: Layout, sidecars: Sequence[str]) -> Iterator[regions.Regions]:
     with regions.Regions(stage, layout.voters, layout.readers, sidecars, start=False,
-                         workers=stage.options.workers or 1) as world:
+                         workers=stage.options.workers or 1, **SHIPPED.cluster()) as world:
         for node in world.nodes:
             node.binary = binary
             if layout.zones:

@@ -21,6 +21,7 @@ import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from distance import DistantCluster  # noqa: E402
 from harness import cpu_seconds, only_azimuth, wait_until  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 
 KEYS = 1000
 VALUE = "x" * 100
@@ -104,7 +105,7 @@ def until_local(node, rounds):
 
 @only_azimuth
 def reads(stage):
-    cluster = Cluster(stage, start=False, workers=stage.options.workers or 1)
+    cluster = Cluster(stage, start=False, workers=stage.options.workers or 1, **SHIPPED.cluster())
     far = DistantCluster(cluster, 1.0)
     for node in cluster.nodes:
         node.start()

@@ -14,6 +14,7 @@ from followed import QUICK_SYNC
 from harness import RedisServer, Stage, wait_until
 from redis_cluster import SLOTS, RedisCluster, slot_of
 from resp import Client
+from shipped import SHIPPED
 from targets import answers_ping, haproxy_settings
 
 MODES = {"cluster": "a cluster of three zones", "single": "one Redis", "following": "following",
@@ -48,16 +49,17 @@ def pids_of(servers: Sequence[Any]) -> list[int]:
     return [each.process.pid for each in servers]
 
 
-def start_servers(stage: Stage, lines: regions.Lines, mode: str) -> tuple[list[RedisServer], list[RedisServer]]:
+def start_servers(stage: Stage, lines: regions.Lines, mode: str,
+                  *options: str) -> tuple[list[RedisServer], list[RedisServer]]:
     """Starts the plain Redis servers that `mode` needs, and returns the primaries and the replicas."""
-    home = lines.hosts[PRIMARY]
+    home, options = lines.hosts[PRIMARY], (*OPEN, *options)
     with home.net.inside():
         if mode == "shards":
-            return RedisCluster.of(stage, *OPEN, host=home.address).primaries, []
-        primary, replicas = stage.redis(*OPEN, host=home.address), []
+            return RedisCluster.of(stage, *options, host=home.address).primaries, []
+        primary, replicas = stage.redis(*options, host=home.address), []
     for host in (lines.hosts[name] for name in MEMBERS[1:] if mode != "single"):
         with host.net.inside():
-            replicas.append(stage.redis(*OPEN, "--replicaof", *map(str, primary.address), host=host.address))
+            replicas.append(stage.redis(*options, "--replicaof", *map(str, primary.address), host=host.address))
     return [primary], replicas
 
 
@@ -99,7 +101,8 @@ def started(stage: Stage, mode: str, round_trip_ms: float, sidecar: str = SIDECA
     with contextlib.ExitStack() as stack:
         lines: regions.Lines
         if mode == "cluster":
-            lines = stack.enter_context(regions.Regions(stage, MEMBERS, (), [sidecar], between_zones=True, redis=USER))
+            lines = stack.enter_context(regions.Regions(stage, MEMBERS, (), [sidecar], between_zones=True,
+                                                        **SHIPPED.cluster(*USER)))
         else:
             lines = stack.enter_context(contextlib.closing(regions.Lines([*MEMBERS, sidecar], between_zones=True)))
         for host in lines.hosts.values():
@@ -107,7 +110,7 @@ def started(stage: Stage, mode: str, round_trip_ms: float, sidecar: str = SIDECA
                 pathlib.Path("/proc/sys/net/ipv4/tcp_max_tw_buckets").write_text("0")
         for zone in lines.sites:
             lines.shape(zone, round_trip_ms)
-        primaries, replicas = start_servers(stage, lines, mode)
+        primaries, replicas = start_servers(stage, lines, mode, *(SHIPPED.redis if mode == "cluster" else ()))
         direct = Route(lines, dict.fromkeys(lines.hosts, [each.address for each in primaries]),
                        pids_of(primaries + replicas), len(replicas))
         direct.settle()

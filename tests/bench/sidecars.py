@@ -25,6 +25,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from harness import cpu_seconds, only_azimuth, wait_until  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 
 KEYS = 1000
 
@@ -134,7 +135,7 @@ def by_zone(members, pumps_of, seconds, busy):
 @only_azimuth
 def sidecars(stage):
     options = stage.options
-    with Cluster(stage, text=options.settings.replace("\\n", "\n")) as cluster:
+    with Cluster(stage, text=options.settings.replace("\\n", "\n"), **SHIPPED.cluster()) as cluster:
         primary = cluster.wait_whole()
         members = cluster.members()
         with primary.client() as client:

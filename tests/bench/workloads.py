@@ -88,8 +88,9 @@ def loading(_: str) -> list[Script]:
     return [Script(steps[client::8]) for client in range(8)]
 
 
-def single_writes(_: str) -> list[Script]:
-    return [Script([step("timed", ["SET", key, VALUE])], period_us=10_000) for key in keys("seen", 20)]
+def mixed(_: str) -> list[Script]:
+    return [Script([step("timed", ["SET", key, VALUE])] + [step("timed", ["GET", key])] * 9, key)
+            for key in keys("profile", 50)]
 
 
 class Turn(NamedTuple):
@@ -110,6 +111,7 @@ class Workload(NamedTuple):
 
 
 IN_ALL_MODES = {
+    "mixed": Workload("50 clients read nine times and write once: requests/s", mixed),
     "transactions": Workload("100 clients send MULTI…EXEC: transactions/s", transactions),
     "pops": Workload("100 workers in BRPOP: jobs/s", pops),
     "logins": Workload("32 clients connect and log in for each request: requests/s", logins)}
@@ -118,9 +120,7 @@ WORKLOADS = IN_ALL_MODES | {
                       lambda turn: turn.median_us, SIDECAR, megabyte_a_second),
     "quorum": Workload("a `quorum` pipeline of 10 SETs and 10 GETs: us", quorum, lambda turn: turn.median_us),
     "loading": Workload("loading JSON: MB for a second of the busiest thread", loading,
-                        lambda turn: turn.steps * PIPELINE * document_bytes() / max(turn.threads_us), PRIMARY),
-    "writes": Workload("2,000 single writes a second: CPU us for each, in all processes", single_writes,
-                       lambda turn: sum(turn.threads_us) / turn.steps)}
+                        lambda turn: turn.steps * PIPELINE * document_bytes() / max(turn.threads_us), PRIMARY)}
 
 
 def threads_us(pids: list[int]) -> dict[pathlib.Path, float]:

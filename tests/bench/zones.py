@@ -17,6 +17,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from machine import cpu_ns  # noqa: E402
+from shipped import SHIPPED  # noqa: E402
 
 # Maps each pipeline depth to the number of requests in one run.
 REQUESTS = {1: 30_000, 16: 250_000}
@@ -35,9 +36,10 @@ def cost(port: int, depth: int, *groups: list[int]) -> list[float]:
 
 @harness.only_azimuth
 def writes(stage: harness.Stage) -> None:
-    primary = stage.redis("--repl-diskless-sync-delay", "0")
-    plain = [primary] + [stage.redis("--replicaof", *map(str, primary.address)) for _ in range(2)]
-    with Cluster(stage) as cluster, cluster.wait_whole().client() as client, primary.connect() as direct:
+    primary = stage.redis("--repl-diskless-sync-delay", "0", *SHIPPED.redis)
+    plain = [primary] + [stage.redis("--replicaof", *map(str, primary.address), *SHIPPED.redis) for _ in range(2)]
+    cluster = Cluster(stage, **SHIPPED.cluster())
+    with cluster, cluster.wait_whole().client() as client, primary.connect() as direct:
         harness.wait_until(lambda: direct.cmd("INFO", "replication").count(b"state=online") == 2, 60, "replicas")
         proxies = [node.process.pid for node in cluster.nodes]
         servers = [node.redis.process.pid for node in cluster.nodes]
