@@ -10,6 +10,7 @@
 #include "conf/limits.h"
 #include "conf/names.h"
 #include "conf/units.h"
+#include "health/replication/tunnel_priority.h"
 
 namespace azimuth {
 namespace {
@@ -53,6 +54,11 @@ constexpr double kRateForgottenMs = 60'000;
 constexpr Duration kRateKnown = seconds(1);
 
 constexpr Duration kQuietBeforeNews = seconds(2);
+
+// The workers are the limit from the first share of the time on, until it is below the second. The
+// time constant is long enough that one large value does not count.
+constexpr double kWorkersLimitFrom = 0.25, kWorkersLimitUntil = 0.1;
+constexpr double kWorkersBehindMs = 5000;
 
 double toward(double from, double to, double most) {
   return from + std::clamp(to - from, -most, most);
@@ -109,6 +115,7 @@ void BackPressure::on_progress(Instant now, std::uint64_t own_offset,
   for (auto& [id, replica] : replicas_) judge(now, passed, id, replica);
   pressure_ = toward(pressure_, wanted_pressure(), kPressurePerMs * static_cast<double>(passed.ms));
   delay_us_ = std::max(delay_us_at(ramp_, pressure_), successor_delay_us(now));
+  judge_workers(passed);
   tell_slowness(now);
 }
 
@@ -257,18 +264,46 @@ Instant BackPressure::next_wakeup() const {
   return *last_ + kAskAgain;
 }
 
-// Logs one event when writes are first slowed, and one after kQuietBeforeNews without pressure.
+const std::pair<const std::string, BackPressure::Replica>* BackPressure::worst() const {
+  const auto found = std::ranges::max_element(
+      replicas_, {}, [](const auto& each) { return each.second.weight * each.second.position; });
+  return found == replicas_.end() ? nullptr : &*found;
+}
+
+void BackPressure::judge_workers(Duration passed) {
+  const double behind = workers_backlog_ > kTunnelBehindBytes ? 1 : 0;
+  const auto kept = [](Duration time) {
+    return std::exp(-static_cast<double>(time.ms) / kWorkersBehindMs);
+  };
+  // A long gap between two calls was idle time, whatever has ended it.
+  workers_behind_ =
+      workers_behind_ * kept(passed) + behind * (1 - kept(std::min(passed, kAskAgain)));
+  const bool delays = pressure_ > 0 && worst() != nullptr && worst()->second.position > 0;
+  const bool is_own_lag = delays && 2 * workers_backlog_ > worst()->second.lag_bytes;
+  if (is_own_lag) workers_behind_ = std::max(workers_behind_, kWorkersLimitFrom);
+  const bool is_limit =
+      workers_behind_ >= (workers_are_limit_ ? kWorkersLimitUntil : kWorkersLimitFrom);
+  if (is_limit && !workers_are_limit_) {
+    event("workers_at_limit", "",
+          "writes come faster than this node can carry them to the replicas; raise node.workers",
+          LogLevel::kWarn);
+  }
+  workers_are_limit_ = is_limit;
+}
+
+// Logs one event when writes are first slowed for a replica, and one after kQuietBeforeNews
+// without pressure.
 void BackPressure::tell_slowness(Instant now) {
   if (pressure_ > 0) {
     quick_since_ = now;
-    if (std::exchange(slow_told_, true)) return;
+    if (slow_told_ || worst() == nullptr) return;
+    const auto& [id, replica] = *worst();
+    if (replica.position <= 0 || 2 * workers_backlog_ > replica.lag_bytes) return;
+    slow_told_ = true;
     slow_since_ = now;
-    const auto worst = std::ranges::max_element(
-        replicas_, {}, [](const auto& each) { return each.second.weight * each.second.position; });
-    if (worst == replicas_.end()) return;
-    event("writes_slowed", worst->first,
-          size_text(worst->second.lag_bytes) + " behind, which is " +
-              std::to_string(worst->second.behind.ms) + " ms of writing",
+    event("writes_slowed", id,
+          size_text(replica.lag_bytes) + " behind, which is " + std::to_string(replica.behind.ms) +
+              " ms of writing",
           LogLevel::kWarn);
   } else if (slow_told_ && now >= quick_since_ + kQuietBeforeNews) {
     slow_told_ = false;

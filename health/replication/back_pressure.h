@@ -26,6 +26,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "conf/instant.h"
@@ -105,6 +106,9 @@ class BackPressure {
     awaits_successor_since_ = awaits ? earlier_of(awaits_successor_since_, now) : kNever;
   }
 
+  // Sets the bytes that wait in Redis for a tunnel whose line has room (tunnel_priority.h).
+  void set_workers_backlog(std::uint64_t bytes) { workers_backlog_ = bytes; }
+
   // While this node is the primary, call on_progress() whenever its offset or a replica's report
   // may have changed. on_progress() does nothing unless due() is true.
   bool due(Instant now) const;
@@ -115,6 +119,9 @@ class BackPressure {
   void on_rest(Instant now);
 
   std::uint32_t delay_us() const { return delay_us_; }
+  // Whether this node's workers limit the writes, and no replica does: they have been behind for a
+  // quarter of the last seconds, or most of the lag that delays writes is their backlog.
+  bool workers_are_limit() const { return workers_are_limit_; }
   const std::map<std::string, Replica, std::less<>>& replicas() const { return replicas_; }
   // Returns the replicas to poll again, because their last reports are too old to control the
   // delay.
@@ -129,6 +136,8 @@ class BackPressure {
   void give_up_or_take_back(Instant now, std::string_view id, Replica& replica);
   double wanted_pressure() const;
   std::uint32_t successor_delay_us(Instant now) const;
+  const std::pair<const std::string, Replica>* worst() const;
+  void judge_workers(Duration passed);
   void tell_slowness(Instant now);
   void event(std::string name, std::string_view replica, std::string text,
              LogLevel level = LogLevel::kInfo);
@@ -143,6 +152,9 @@ class BackPressure {
   std::optional<Instant> first_, last_;
   double pressure_ = 0;
   std::uint32_t delay_us_ = 0;
+  std::uint64_t workers_backlog_ = 0;
+  double workers_behind_ = 0;  // the recent share of the time, 0 to 1
+  bool workers_are_limit_ = false;
   bool slow_told_ = false;
   Instant slow_since_{}, quick_since_{};
   std::vector<Event> events_;

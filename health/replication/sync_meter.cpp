@@ -67,6 +67,12 @@ void SyncMeter::feed(std::string_view bytes) {
     if (line.ends_with('\r')) line.pop_back();
     on_line(line);
   }
+  behind_copy_ += bytes.size();
+}
+
+std::uint64_t SyncMeter::reached(const SyncAsk& ask) const {
+  if (phase_ == Phase::kPartial) return static_cast<std::uint64_t>(ask.offset - 1) + bytes_;
+  return phase_ == Phase::kCopied ? offset_ + behind_copy_ : 0;
 }
 
 void SyncMeter::on_line(std::string_view line) {
@@ -91,6 +97,7 @@ void SyncMeter::copy(std::string_view bytes) {
   bytes_ += bytes.size();
   const bool delimited = delimiter_.size() != 0;
   if (delimited ? !delimiter_.feed(bytes) : bytes_ < total_) return;
+  if (!delimited) behind_copy_ = bytes_ - total_;
   bytes_ = delimited ? bytes_ - delimiter_.size() : total_;
   phase_ = Phase::kCopied;
 }

@@ -86,6 +86,9 @@ class SyncMeter {
   // The replication id and the offset from +FULLRESYNC.
   const std::string& replid() const { return replid_; }
   std::uint64_t offset() const { return offset_; }
+  // The replication offset of the last byte so far, for a replica that has sent `ask`. It is 0
+  // before the stream of writes has begun.
+  std::uint64_t reached(const SyncAsk& ask) const;
 
  private:
   void on_line(std::string_view line);
@@ -98,6 +101,7 @@ class SyncMeter {
   std::uint64_t offset_ = 0;
   std::uint64_t bytes_ = 0;
   std::uint64_t total_ = 0;
+  std::uint64_t behind_copy_ = 0;  // the bytes that have followed a full copy
 };
 
 }  // namespace azimuth

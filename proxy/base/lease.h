@@ -17,6 +17,7 @@
 #include "proxy/base/quorum_count.h"
 #include "proxy/base/read_lease_board.h"
 #include "proxy/base/standbys.h"
+#include "proxy/base/tunnel_board.h"
 
 namespace azimuth {
 
@@ -70,6 +71,7 @@ class Lease {
   std::atomic<std::uint64_t> users_process{kAnyProcess};
   Standbys standbys;
   AsyncGate async;
+  TunnelBoard tunnels;
   // The read lease of the local Redis, while it is a replica (invariant I19).
   ReadLeaseBoard reads;
 

@@ -128,6 +128,12 @@ void Peers::set_topology(const Topology& topology, const Target& before, const T
   relays_->refuse(StreamKind::kTunnel, ended);
   relays_->set_lapsed(now.lapsed());
   relays_->refuse_tunnels_of(topology.removed);
+  // A hand-over holds the writes anyway, and needs their replies.
+  std::vector<std::string> first;
+  for (const Member& each : topology.members) {
+    if (leads && !topology.holding && each.votes && !each.impaired) first.push_back(each.id);
+  }
+  relays_->set_first(std::move(first));
   const Readiness own = topology.local >= 0 && topology.local != topology.primary
                             ? topology.members[static_cast<size_t>(topology.local)].readiness
                             : Readiness::kNotReady;

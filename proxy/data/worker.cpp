@@ -45,6 +45,7 @@ void Worker::run(IoRing* ring) {
 void Worker::end_turn() {
   turn_timed_ = false;
   Pool& pool = backend_.pool();
+  if (Relays* const relays = peers_.relays()) relays->replication_first().release();
   // Clients that go on queue requests, and writing those may let other clients go on.
   do {
     parking_.run_woken();

@@ -468,6 +468,7 @@ void Group::apply_back_pressure(Instant now) {
   const bool leads = leads_steadily();
   if (leads && !back_pressure_.due(now)) return;
   if (leads) {
+    back_pressure_.set_workers_backlog(lease_.tunnels.workers_backlog(uv_now(turns_.loop())));
     back_pressure_.set_needed(published_.quorum_copies - 1);
     back_pressure_.set_awaits_successor(now, leadership_.awaits_successor());
     back_pressure_.on_progress(now, redis_.control().pilot().facts().offset,

@@ -68,6 +68,7 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset, std::strin
   merges_.on_written(offset, bytes);
   if (published_.leading) {
     if (replid == published_.replid) checkpoints_.on_stream(offset, bytes);
+    lease_.tunnels.set_written(offset);
     history_.on_stream(replid, offset, bytes);
     if (replid == published_.replid) quorum_only_.on_stream(uv_now(turns_.loop()), offset, bytes);
     announcer_.on_written(replid, offset);
@@ -480,6 +481,7 @@ void Group::describe(NodeReport& report) const {
   report.cluster->config = config_.notes();
   if (!after_leave()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();
+  report.cluster->workers_are_limit = back_pressure_.workers_are_limit();
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {
     report.cluster->clock_ahead_ms = -clock->by.ms;
   }

@@ -156,6 +156,7 @@ void Journal::observe(const NodeReport& node) {
   const StepsByMember& steps = node.cluster->steps;
   vitals_.step = steps.contains(node.id) ? steps.at(node.id) : LongStep{};
   vitals_.lease_lack = node.cluster->lease_lack;
+  vitals_.workers_are_limit = node.cluster->workers_are_limit;
   vitals_.source.clear();
   for (const auto& [member, source] : node.cluster->sources) {
     if (member == node.id) vitals_.source = source;

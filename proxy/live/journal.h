@@ -141,8 +141,9 @@ struct Vitals {
   std::optional<RedisUsage> usage;
   // Redis refuses writes, for the reason in `trouble`. Older releases do not send this flag.
   bool writes_fail = false;
-  LongStep step = {};         // older releases send none
-  LeaseLack lease_lack = {};  // nor this
+  LongStep step = {};              // older releases send none
+  LeaseLack lease_lack = {};       // nor this
+  bool workers_are_limit = false;  // nor this
 };
 
 class Journal {

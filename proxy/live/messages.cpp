@@ -22,7 +22,8 @@ enum class Tag : uint8_t {
   // This record has no content and acts as a flag. Older releases skip it.
   kWritesFail,
   kStep,
-  kLeaseLack
+  kLeaseLack,
+  kWorkersAreLimit  // a flag, too
 };
 
 using Sample = std::pair<int64_t, Load>;  // one slot of a History
@@ -190,6 +191,7 @@ std::string encode_excerpt(const Query& query, Instant now, const Journal& journ
   out.number(static_cast<uint64_t>(now.ms));
   put_record(out, Tag::kVitals, to_wire(journal.vitals()), 0);
   if (journal.vitals().writes_fail) put_record(out, Tag::kWritesFail, {}, 0);
+  if (journal.vitals().workers_are_limit) put_record(out, Tag::kWorkersAreLimit, {}, 0);
   if (journal.vitals().step.stage != StepStage::kNone) {
     WireWriter step;
     Encoder encoder{step};
@@ -224,6 +226,7 @@ std::optional<Excerpt> decode_excerpt(std::string_view bytes) {
   const auto take = [&](Tag tag, Decoder record) {
     if (tag == Tag::kVitals) record(excerpt.vitals);
     if (tag == Tag::kWritesFail) excerpt.vitals.writes_fail = true;
+    if (tag == Tag::kWorkersAreLimit) excerpt.vitals.workers_are_limit = true;
     if (tag == Tag::kStep) step_fields(record, excerpt.vitals.step);
     if (tag == Tag::kLeaseLack) lack_fields(record, excerpt.vitals.lease_lack);
     if (tag == Tag::kLag) record(excerpt.vitals.lags.emplace_back());

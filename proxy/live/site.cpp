@@ -5,6 +5,7 @@
 
 #include "health/base/received_text.h"
 #include "health/operations/lease_lack_finding.h"
+#include "health/operations/workers_finding.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/network/messenger.h"
@@ -67,8 +68,10 @@ void Site::add_findings(NodeReport& node) const {
   for (const MemberStatus& each : node.members) {
     const Vitals* const vitals =
         each.id == node.id ? &collector_.own_vitals() : collector_.vitals_of(now(), each.id);
-    if (each.ready && vitals != nullptr && vitals->epoch == node.epoch && vitals->lease_lack)
+    if (vitals == nullptr || vitals->epoch != node.epoch) continue;
+    if (each.ready && vitals->lease_lack)
       node.findings.push_back(lease_lack_finding(each.id, vitals->lease_lack));
+    if (vitals->workers_are_limit) node.findings.push_back(workers_finding(each.id));
   }
   if (node.primary == node.id) return;
   const Vitals* const primary = collector_.vitals_of(now(), *node.primary);

@@ -58,6 +58,7 @@ constexpr Wording kWordings[] = {
     {"sync_started", Tone::kPlain, "{} began a {how} sync from {from}", "{reason}"},
     {"sync_done", Tone::kGood, "{} caught up with {from}", "{how} sync"},
     {"writes_slowed", Tone::kWarning, "Writes are slowed for {node}", "{text}"},
+    {"workers_at_limit", Tone::kWarning, "{} limits the writes", "{text}"},
     {"writes_free", Tone::kGood, "Writes run at full speed again", "{text}"},
     {"replica_hopeless", Tone::kBad, "{node} does not keep up", "{text}"},
     {"replica_back", Tone::kGood, "{node} is back", "{text}"},

@@ -259,7 +259,11 @@ const std::shared_ptr<SecureChannelMaker>& Links::channels_for(const std::string
 void Links::flush() {
   if (host_ != nullptr) host_->flush();
   // A link that dies here tells nobody before the next turn, so the list does not grow.
-  for (Link* link : dirty_) link->flush();
+  unsigned times = 0;
+  do {
+    for (Link* link : dirty_) link->flush();
+    dirty_.clear();
+  } while (host_ != nullptr && host_->drain_tunnels(times++));
   // A reply of this turn may have ended a wait. A link that waits on is in the list already.
   for (Link* held : waiting_) held->flush();
   dirty_.clear();

@@ -73,6 +73,9 @@ class StreamHost {
   virtual void on_stream_offered(Stream& stream) = 0;
   // Writes to Redis what this turn has brought. Calls no user but those of its streams' links.
   virtual void flush() = 0;
+  // Reads once more for the tunnels that are behind, which has happened `times` in this turn.
+  // Returns true if the links should be flushed and this be called again.
+  virtual bool drain_tunnels(unsigned /*times*/) { return false; }
 };
 
 // One writer, the worker; read by anyone.
@@ -209,7 +212,7 @@ class Links {
   std::function<std::optional<PeerPlace>(std::string_view)> places_;
   AskGossip gossip_;
   std::set<std::uint64_t> refused_;  // see set_refused()
-  std::vector<Link*> waiting_;  // that hold replication back
+  std::vector<Link*> waiting_;       // that hold replication back
   ReceiveBuffer receive_buffer_;
 };
 

@@ -27,6 +27,8 @@ constexpr std::uint64_t kReaderIdleMs = 3 * kProofEveryMs;
 // A relay does not count replies. For this long after its last traffic, it assumes that more are
 // owed: its opener may be far away, slow to answer HOLD, or of release 0.4.0.
 constexpr std::uint64_t kRelayInUseMs = 500;
+// In one turn, so that a tunnel takes at most 4 MiB before the clients are served again.
+constexpr unsigned kTunnelReadsMax = 32;
 
 // Like connect_to(). If no descriptor is left, it also tells the stream's node that this one is
 // full.
@@ -43,7 +45,7 @@ int connect_for(Stream& stream, const SocketAddress& redis) {
 
 }  // namespace
 
-class Relays::Relay final : public Pipe, private StampListener {
+class Relays::Relay final : public Pipe, private StampListener, private BulkWriter {
  public:
   Relay(Relays& owner, Stream& stream)
       : Pipe(owner.loop_, owner.scratch_),
@@ -203,7 +205,11 @@ class Relays::Relay final : public Pipe, private StampListener {
     // The opener is alive and is now owed a reply, even if its `busy` is delayed on a long line.
     if (shared && owner_.lead_.holding && !work_) work_ = OpenWork{};
     if (kind == StreamKind::kReads) owner_.hooks_.on_read();
-    if (!sync_) return queue(block, bytes);
+    if (!sync_) {
+      queue(block, bytes);
+      if (brings_async()) on_writes(owner_.first_.gate, queued_bytes());
+      return;
+    }
     if (sync_->through()) return pass(bytes);
     pass(sync_->on_replica(bytes));
     if (stream() == nullptr) return;
@@ -223,6 +229,12 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (!sync_->ask_again()) return finish(StreamEnd::kRefused);
     if (stream() != nullptr) ask(RelaySync::kQuestion);
   }
+  void tell_priority() {
+    const bool goes_first = !finished() && is_in(node, owner_.first_.nodes);
+    first_.on_change(owner_.first_.gate, goes_first ? sync_->offset() : 0, stream_full());
+  }
+  bool is_behind_with_room() const { return first_.is_behind() && !stream_full(); }
+  using Pipe::read_now;
   void let_copy() {
     if (!sync_->waits()) return;
     pass(sync_->go());
@@ -260,10 +272,19 @@ class Relays::Relay final : public Pipe, private StampListener {
   enum class Async : std::uint8_t { kNone, kPossible, kAtGate };
 
   bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
-  bool passes_gate() const {
-    const bool acknowledges_early =
-        async_.stage != Async::kNone || (async_.inherited && !is_guarded());
-    return !acknowledges_early || owner_.lease_.async.admits(epoch, node);
+  bool brings_async() const {
+    return async_.stage != Async::kNone || (async_.inherited && !is_guarded());
+  }
+  bool passes_gate() const { return !brings_async() || owner_.lease_.async.admits(epoch, node); }
+  bool yields() override { return waits_for_tunnels(); }
+  void on_tunnels_drained() override {
+    if (finished()) return;
+    look_again();
+    read_now();
+    if (!finished()) on_queued();
+  }
+  void on_stream_room() override {
+    if (sync_) tell_priority();
   }
   // Epoch 0 is that of a Redis which the cluster is taking over, and has no safe offset.
   bool is_guarded() const {
@@ -389,7 +410,9 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (!subscribes) used_ms_ = uv_now(owner_.loop_);  // messages are nobody's work
     before_answer();
     if (standby_ && epoch != kNextEpoch && standby_frames_.feed(bytes)) standby_.reset();
-    if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
+    if (!sync_) return;
+    sync_->on_primary(uv_now(owner_.loop_), bytes);
+    tell_priority();
     if (sync_ && epoch == owner_.fed_epoch_) owner_.hooks_.on_read();
   }
   void on_passed(std::string_view bytes) override {
@@ -418,6 +441,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void on_finished() override {
     if (sync_) sync_->on_end();
+    first_ = {};
     if (asker_) asker_->forget(*this);
     async_.guard.reset();
     standby_.reset();
@@ -453,10 +477,16 @@ class Relays::Relay final : public Pipe, private StampListener {
   // Of a tunnel.
   std::unique_ptr<RelaySync> sync_;
   AckFilter acks_;
+  ReplicationFirst::Tunnel first_;
 };
 
 Relays::Relays(uv_loop_t* loop, LinkMetrics& metrics, const Lease& lease, SocketAddress redis)
-    : loop_(loop), metrics_(metrics), lease_(lease), redis_(redis), scratch_(kStreamTurnBytes) {}
+    : loop_(loop),
+      metrics_(metrics),
+      lease_(lease),
+      redis_(redis),
+      scratch_(kStreamTurnBytes),
+      first_{.gate = {loop, lease.tunnels}} {}
 
 Relays::~Relays() { close(); }
 
@@ -539,10 +569,31 @@ void Relays::on_stream_offered(Stream& stream) {
   Relay& made = relays_.add(std::make_unique<Relay>(*this, stream));
   commands_ += made.kind == StreamKind::kCommands;
   tunnels_ += made.kind == StreamKind::kTunnel;
-  if (made.kind == StreamKind::kTunnel) scratch_.resize(kTunnelTurnBytes);
+  if (made.kind == StreamKind::kTunnel) {
+    scratch_.resize(kTunnelTurnBytes);
+    first_.tunnels.push_back(&made);
+  }
   metrics_.relays_opened.add();
   metrics_.relays.add(1);
   waits ? made.wait_for_turn() : made.begin(fd);
+}
+
+void Relays::set_first(std::vector<std::string> nodes) {
+  first_.nodes = std::move(nodes);
+  for (Relay* tunnel : first_.tunnels) tunnel->tell_priority();
+}
+
+// Small writes and reads are never held, and many of them make a turn long. So a tunnel that is
+// behind gets one more read for each millisecond that the turn has taken.
+bool Relays::drain_tunnels(unsigned times) {
+  const auto wants_more = [](const Relay* tunnel) { return tunnel->is_behind_with_room(); };
+  if (std::ranges::none_of(first_.tunnels, wants_more)) return false;
+  if (times == 0) first_.turn_ms = uv_hrtime() / 1'000'000 - uv_now(loop_);
+  if (times >= std::min<std::uint64_t>(first_.turn_ms, kTunnelReadsMax)) return false;
+  for (Relay* tunnel : std::vector(first_.tunnels)) {
+    if (wants_more(tunnel)) tunnel->read_now();
+  }
+  return true;
 }
 
 void Relays::refuse_tunnels_of(const std::vector<std::string>& nodes) {
@@ -675,6 +726,7 @@ bool Relays::drain() {
 
 void Relays::close() {
   closed_ = true;
+  first_.gate.close();
   refuse(StreamKind::kCommands, UINT64_MAX);
   refuse(StreamKind::kTunnel, UINT64_MAX);
   refuse(StreamKind::kReads, UINT64_MAX);
@@ -706,6 +758,7 @@ void Relays::bury(Relay& relay) {
   std::erase(waiting_.at_gate, &relay);
   std::erase(waiting_.guarded, &relay);
   std::erase(connects_.waiting, &relay);
+  std::erase(first_.tunnels, &relay);
   buried_.push_back(relays_.take(relay));
 }
 

@@ -12,6 +12,7 @@
 //   - A stream that has sent kAsyncNote, or whose release sends none, waits for the AsyncGate.
 //   - After kInheritsAsyncNote, replies wait for the QuorumGuard if the cluster's durability is
 //     `quorum` (I3). Otherwise that note counts as kAsyncNote.
+//   - A stream with many `async` writes lets the voters' tunnels go first (replication_first.h).
 //   - Commands reach only the redis-server that was promoted; each connection asks first (I3).
 //   - A tunnel is let through while this node leads its epoch, or led it last, or follows it with
 //     a Redis that is in sync. A tunnel of an epoch that this node no longer follows ends. Its
@@ -47,6 +48,7 @@
 #include "proxy/peer/quorum_guard.h"
 #include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/relay_sync.h"
+#include "proxy/peer/replication_first.h"
 
 namespace azimuth {
 
@@ -115,6 +117,9 @@ class Relays final : public StreamHost {
   void set_fed_epoch(std::uint64_t epoch);
   // About ten times a second.
   void on_tick();
+  // The nodes whose tunnels go before bulk writes.
+  void set_first(std::vector<std::string> nodes);
+  ReplicationFirst& replication_first() { return first_.gate; }
   // Nodes that were taken out of the group: their Redises get nothing from this one.
   void refuse_tunnels_of(const std::vector<std::string>& nodes);
   // The epoch in which the local Redis is a replica that may be read; 0: it is none. Streams of
@@ -172,6 +177,7 @@ class Relays final : public StreamHost {
 
   void on_stream_offered(Stream& stream) override;
   void flush() override;
+  bool drain_tunnels(unsigned times) override;
   std::size_t size() const { return relays_.size(); }
 
  private:
@@ -220,6 +226,12 @@ class Relays final : public StreamHost {
     QuorumRule quorum_rule;
   } lead_;
   bool closed_ = false;
+  struct {
+    ReplicationFirst gate;
+    std::vector<std::string> nodes = {};
+    std::vector<Relay*> tunnels = {};  // of all nodes
+    std::uint64_t turn_ms = 0;         // how long this turn had taken when drain_tunnels() began
+  } first_;
   OwnedList<Relay> relays_;
   struct {
     std::deque<Relay*> waiting;

@@ -57,6 +57,7 @@ void Pipe::pause_when_full() {
 void Pipe::flush() {
   if (finished_ || connecting_ || asking_ || want_write_ || broken_) return;
   if (is_stopped()) return update_poll();
+  if (stream_ != nullptr && yields()) return queue_.settle();
   while (!queue_.empty() || socket_->backlog() != 0) {
     iovec pieces[kIovecsMax];
     const int count = queue_.fill(pieces, kIovecsMax);
@@ -137,7 +138,13 @@ void Pipe::let_pass() {
 }
 
 void Pipe::on_readable() {
-  if (stream_ == nullptr || withholds()) return;
+  if (asking_ || !yields()) return read_now();
+  kept_back_ = true;
+  update_poll();
+}
+
+void Pipe::read_now() {
+  if (stream_ == nullptr || connecting_ || withholds()) return;
   if (asking_) {
     const ssize_t n = socket_->read(scratch_.data(), scratch_.size());
     if (n == -EAGAIN) return;
@@ -153,6 +160,7 @@ void Pipe::on_readable() {
   if (room == 0) {
     stream_full_ = true;
     stream_->await_room();
+    on_stream_room();
     return update_poll();
   }
   const ssize_t n = socket_->read(scratch_.data(), room);
@@ -205,6 +213,7 @@ void Pipe::read_last_words() {
 
 void Pipe::on_stream_writable() {
   stream_full_ = false;
+  on_stream_room();
   update_poll();
 }
 

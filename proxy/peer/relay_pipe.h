@@ -58,6 +58,9 @@ class Pipe : public StreamUser {
   std::uint64_t written() const { return written_; }
   // Like on_stream_end(), but the socket stays open until it has taken all that the stream brought.
   void end_when_written();
+  std::size_t queued_bytes() const { return queue_.size(); }
+  // Reads the socket once, without an event and without asking yields().
+  void read_now();
   // What is being written may have come to a halt in the middle of a word.
   bool midway() const {
     return !connecting_ &&
@@ -73,6 +76,10 @@ class Pipe : public StreamUser {
   virtual bool is_stopped() const { return false; }
   virtual void on_kept_back() {}
   void look_again();
+  // True: the socket is neither written nor read, until flush() and look_again() are called.
+  virtual bool yields() { return false; }
+  // stream_full() has changed.
+  virtual void on_stream_room() {}
   // Bytes from the socket, on their way into the stream.
   virtual void on_socket_bytes(std::string_view) {}
   // Whether those bytes must wait for pass_withheld(). The socket is not read meanwhile.

@@ -66,7 +66,7 @@ std::string RelaySync::go() {
 }
 
 void RelaySync::on_primary(std::uint64_t now_ms, std::string_view bytes) {
-  if (watched_) return;
+  if (watched_) return meter_.feed(bytes);
   const SyncMeter::Phase before = meter_.phase();
   meter_.feed(bytes);
   const SyncMeter::Phase now = meter_.phase();

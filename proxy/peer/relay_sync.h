@@ -111,6 +111,8 @@ class RelaySync {
   // Samples whether the tunnel is full. Call several times a second.
   void on_tick(std::uint64_t now_ms, bool is_full);
   void on_end();
+  // The replication offset that the tunnel has read; 0 before the stream of writes has begun.
+  std::uint64_t offset() const { return meter_.reached(asks_.ask()); }
 
  private:
   enum class Step : std::uint8_t { kReads, kAsks, kBehind, kWaits, kThrough };

@@ -27,6 +27,9 @@ inline constexpr std::size_t kTunnelWindowBytesMax = 64 * kMiB;
 inline constexpr std::size_t kWindowsGrownBytesMax = 256 * kMiB;
 // Windows do not grow on a link with a shorter round trip than this.
 inline constexpr Duration kWindowRoundTripLeast = milliseconds(2);
+// A replica's window is sized for at least this round trip, because a busy node returns credit that
+// late. What does not fit the window waits in the primary's Redis, where a failover loses it.
+inline constexpr Duration kReplicaRoundTripLeast = milliseconds(10);
 // How often a sender gives back the credit that it has not used.
 inline constexpr std::uint32_t kWindowUnusedMs = 5'000;
 
@@ -117,6 +120,7 @@ class ReceiveWindow {
 
   // Returns the credit to send now. The window grows to at most `widest` bytes.
   std::size_t refill(Instant now, Duration round_trip, std::size_t widest) {
+    round_trip = sized_for(round_trip);
     if (now - counted_from_ > round_trip) count_from(now);
     taken_ += owed_ - std::exchange(late_, 0);
     // The window grows more slowly if the stream's consumer is a client. A client may stop reading
@@ -139,7 +143,7 @@ class ReceiveWindow {
   // than a round trip is slower than the network, so its window shrinks by up to half. The bytes
   // that arrived during the pause do not count towards the consumer's rate.
   void resume(Instant now, Duration round_trip) {
-    if (!std::exchange(paused_, false) || now - paused_at_ <= round_trip) return;
+    if (!std::exchange(paused_, false) || now - paused_at_ <= sized_for(round_trip)) return;
     const std::size_t cut = round_down(std::min({owed_, size_ / 2, grown()}));
     size_ -= cut;
     owed_ -= cut;
@@ -155,6 +159,9 @@ class ReceiveWindow {
   }
 
  private:
+  Duration sized_for(Duration round_trip) const {
+    return taker_ == Taker::kReplica ? std::max(round_trip, kReplicaRoundTripLeast) : round_trip;
+  }
   std::size_t round_down(std::size_t bytes) const { return bytes / first_ * first_; }
   void count_from(Instant now) {
     counted_from_ = now;

@@ -377,7 +377,7 @@ def check_reference_of_findings():
     names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
     for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp", "fsync_finding.cpp",
                  "overcommit_finding.cpp", "aof_findings.cpp", "size_findings.cpp", "set_aside_finding.cpp",
-                 "production_findings.cpp", "setup_findings.cpp",
+                 "production_findings.cpp", "setup_findings.cpp", "workers_finding.h",
                  "outdated_advice.cpp", "power_cut.cpp", "started_empty.cpp"):
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
     names += in_source(r'\b(?:problem|warning)_of\)?\(\s*"(\w+)"', "proxy/group/group_mail.cpp")

@@ -275,7 +275,9 @@ Json back_pressure_json(const NodeReport& node) {
                          {"lag_ms", each.pressure->lag_ms},     {"age_ms", each.pressure->age_ms},
                          {"position", each.pressure->position}, {"weight", each.pressure->weight}};
   }
-  return {{"write_delay_us", node.cluster->write_delay_us}, {"replicas", replicas}};
+  return {{"write_delay_us", node.cluster->write_delay_us},
+          {"workers_at_limit", node.cluster->workers_are_limit},
+          {"replicas", replicas}};
 }
 
 Json follow_json(const FollowReport& follow) {

@@ -56,12 +56,14 @@ std::string latency_line(const Json& latency) {
 // Describes the delay that slow replicas add to writes, and lists replicas too slow to wait for.
 std::string slowness_of(const Json& back_pressure) {
   std::string out;
+  const bool is_own = is_true(back_pressure, "workers_at_limit");
   if (const double delay_us = number_of(back_pressure, "write_delay_us"); delay_us > 0) {
     char text[64];
-    std::snprintf(text, sizeof text, "each waits %.2f ms for a replica that does not keep up",
-                  delay_us / 1000);
+    std::snprintf(text, sizeof text, "each waits %.2f ms%s", delay_us / 1000,
+                  is_own ? "" : " for a replica that does not keep up");
     out = text;
   }
+  if (is_own) add_item(out, "azimuth's workers are the limit (node.workers)", "; ");
   for (const auto& [id, replica] : member(back_pressure, "replicas").items()) {
     const bool hopeless = says(replica, "standing", ReplicaStanding::kHopeless);
     if (!hopeless && !says(replica, "standing", ReplicaStanding::kDrowned)) continue;

@@ -305,6 +305,7 @@ size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
   const bool clear = ready() && !io_.full() && !hand_over_.held() && !parked() &&
                      !quorum_.asking() && queue_.unsent_bytes() == 0;
   if (from.splice_fd() < 0 || io_.splice_fd() < 0 || !clear || !may_use_redis()) return 0;
+  if (yields_to_tunnels(most)) return 0;
   const SplicePipe::Moved moved = worker_.splice().move(from.splice_fd(), io_.splice_fd(), most);
   if (moved.taken == 0) return 0;
   worker_.metrics().upstream_bytes_out.add(moved.sent);

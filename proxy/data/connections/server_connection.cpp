@@ -52,7 +52,7 @@ void ServerIo::on_full() {
 void ServerIo::close() {
   socket_.close();
   if (stream_ != nullptr) std::exchange(stream_, nullptr)->close();
-  full_ = paused_ = awaits_lease_ = awaits_stamp_ = awaits_voters_ = false;
+  full_ = paused_ = awaits_lease_ = awaits_stamp_ = awaits_voters_ = awaits_tunnels_ = false;
 }
 
 void ServerIo::pause(bool paused) {
@@ -74,14 +74,18 @@ void ServerIo::await_voters(bool awaits) {
   if (std::exchange(awaits_voters_, awaits) != awaits) update_reading();
 }
 
+void ServerIo::await_tunnels(bool awaits) {
+  awaits_tunnels_ = awaits;
+  update_watch();
+}
+
 void ServerIo::update_reading() {
   if (stream_ != nullptr) stream_->pause_reading(paused_ || awaits_stamp_ || awaits_voters_);
   update_watch();
 }
 
 void ServerIo::update_watch() {
-  const bool reads = !paused_ && !awaits_lease_ && !awaits_stamp_ && !awaits_voters_;
-  const int events = (reads ? Wire::kReadable : 0) | (full_ ? Wire::kWritable : 0);
+  const int events = (reads() ? Wire::kReadable : 0) | (full_ ? Wire::kWritable : 0);
   socket_.watch(events, on_event_);
 }
 

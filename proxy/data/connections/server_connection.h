@@ -69,7 +69,11 @@ class ServerIo {
   void update_watch();
 
   // Nothing is read while a client is too slow for its replies, while the primary's lease is
-  // missing, or while too many replies wait for their replication offset or for a quorum.
+  // missing, while too many replies wait for their replication offset or for a quorum, or while
+  // the tunnels go first.
+  bool reads() const {
+    return !paused_ && !awaits_lease_ && !awaits_stamp_ && !awaits_voters_ && !awaits_tunnels_;
+  }
   void pause(bool paused);
   bool paused() const { return paused_; }
   void await_lease(bool awaits);
@@ -77,6 +81,7 @@ class ServerIo {
   void await_stamp(bool awaits);
   void await_voters(bool awaits);
   bool awaits_voters() const { return awaits_voters_; }
+  void await_tunnels(bool awaits);
 
   // Records that the handshake took `bytes`, and that requests follow from queue offset `place`.
   void begin_requests(uint64_t bytes, uint64_t place) {
@@ -108,6 +113,7 @@ class ServerIo {
   bool awaits_lease_ = false;
   bool awaits_stamp_ = false;
   bool awaits_voters_ = false;
+  bool awaits_tunnels_ = false;
   uint64_t handshake_bytes_ = 0;
   uint64_t first_place_ = 0;
 };

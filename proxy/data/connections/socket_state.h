@@ -9,11 +9,14 @@
 
 namespace azimuth {
 
+class ReplicationFirst;
+
 struct SocketState {
   // --- the Redis at the other end
   bool may_load = true;  // no command has touched data yet, so Redis may be loading
   bool loading = false;  // Redis has said so, in a reply that no script has made up
   ExecCheck exec_check;
+  ReplicationFirst* first = nullptr;  // set once this node's primary has got an `async` write here
 
   // --- the node that relays the stream
   // That node has no lease, and gives Redis nothing behind this place until it is told to.

@@ -355,6 +355,7 @@ void Upstream::flush() {
   // An election from files may lose a write that only WAIT has confirmed.
   if (quorum_.take_wait_asked()) async_queued_.chosen = true;
   if (async_queued_.any() && !announce_async()) limit = 0;
+  if (yields_to_tunnels(queue_.unsent_bytes())) limit = 0;
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
   if (socket_.exec_check.pending() && !defective(Defect::kSentBehindFirstTransaction))
     limit = std::min(limit, socket_.exec_check.send_limit(queue_));

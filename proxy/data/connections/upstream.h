@@ -34,6 +34,7 @@
 #include "proxy/data/connections/voters.h"
 #include "proxy/data/recovery/reroute.h"
 #include "proxy/data/replicas/position_tracker.h"
+#include "proxy/peer/replication_first.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
@@ -43,7 +44,7 @@
 
 namespace azimuth {
 
-class Upstream : public ServerConnection, protected StreamUser {
+class Upstream : public ServerConnection, protected StreamUser, private BulkWriter {
  public:
   Upstream(Backend& backend, Identity* identity, Role role, uint8_t seat = 0);
 
@@ -265,6 +266,16 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool announce_async();
   // Takes kInheritsAsyncNote back if no such write is outstanding, and none can follow.
   void end_inherited_async();
+  // Whether a socket to this node's primary must neither send nor read now, because the voters'
+  // tunnels go first. `unsent_bytes` is what it is about to send.
+  bool yields_to_tunnels(size_t unsent_bytes = 0) {
+    if (socket_.first == nullptr) return false;
+    on_writes(*socket_.first, unsent_bytes);
+    if (!waits_for_tunnels()) return false;
+    io_.await_tunnels(true);
+    return true;
+  }
+  void on_tunnels_drained() final;
 
   // --- upstream_replies.cpp
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;
@@ -371,6 +382,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void queue_answer(const Entry& entry);
 
   void on_readable() final;
+  void read_replies();
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
   bool begin_transaction_reply(std::string_view bytes);
   bool take_piece(const BlockRef& block, std::string_view bytes);

@@ -58,10 +58,19 @@ bool Upstream::announce_async() {
   } else if (traits_.leased) {
     const AsyncGate& gate = worker_.process().lease.async;
     if (!gate.admits(backend_.target().epoch, worker_.settings().node.id)) return false;
+    if (Relays* const relays = worker_.peers().relays())
+      socket_.first = &relays->replication_first();
   }
   // The writes that a hand-over holds back may still be raised to `quorum`.
   async_queued_ = {.inherited = async_queued_.inherited && hand_over_.held()};
   return true;
+}
+
+void Upstream::on_tunnels_drained() {
+  if (socket_.first == nullptr) return;  // the socket that waited is gone
+  io_.await_tunnels(false);
+  mark_dirty();
+  if (io_.reads()) read_replies();
 }
 
 // Where replies pass unread, it is never known that all writes are answered.

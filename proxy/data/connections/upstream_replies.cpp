@@ -51,6 +51,10 @@ bool allows_question(const Client& client, bool resp3) {
 // --- reading -----------------------------------------------------------------------------------
 
 void Upstream::on_readable() {
+  if (!yields_to_tunnels()) read_replies();
+}
+
+void Upstream::read_replies() {
   if (!may_use_redis() || (intake_.partly_delivered() && splice_reply())) return;
   // After a large body only the head of the next reply is read, so that its body can be spliced.
   const bool head_only = bulky_ && intake_.body_left() == 0;

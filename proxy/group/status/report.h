@@ -185,6 +185,7 @@ struct ClusterReport {
   LeaseLack lease_lack = {};       // of this member's replica
   int64_t read_lease_wait_ms = 0;  // see LeaseGrantor::waited()
   uint32_t write_delay_us = 0;     // on the primary: the delay of each write due to back-pressure
+  bool workers_are_limit = false;  // on the primary: see BackPressure::workers_are_limit()
   // Pairs of a member and the node that it replicates from. The primary's report lists all members.
   // A replica's report lists only that replica.
   std::vector<std::pair<std::string, std::string>> sources;

@@ -1,0 +1,31 @@
+#include "health/replication/tunnel_priority.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace azimuth {
+
+void TunnelPriority::on_change(Instant now, std::uint64_t unread_bytes, bool line_is_full) {
+  const Duration passed = now - std::exchange(changed_, now);
+  if (behind_ && full_) patience_ = std::max(patience_ - passed, Duration{});
+  if (behind_ && !full_) {
+    patience_ = std::min(patience_ + passed, kTunnelPatienceMax);
+    priority_ = std::max(priority_ - passed, Duration{});
+  }
+  behind_ = unread_bytes > kTunnelBehindBytes;
+  full_ = line_is_full;
+  if (behind_) return;
+  has_caught_up_ = true;
+  priority_ = kTunnelPriorityMax;
+}
+
+Instant TunnelPriority::blames_worker_until() const {
+  if (!has_caught_up_) return {};
+  return changed_ + (full_ ? patience_ : kTunnelPriorityMax);
+}
+
+Instant TunnelPriority::holds_writes_until() const {
+  return priority_.ms == 0 ? Instant{} : std::min(changed_ + priority_, blames_worker_until());
+}
+
+}  // namespace azimuth
