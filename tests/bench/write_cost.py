@@ -79,7 +79,8 @@ class System(NamedTuple):
             readers = [Script([step("timed", ["GET", "read"])], period_us=each) for each in periods_us(row.reads_per_s)]
             parts += [(self.reads, host, readers) for host in REPLICAS]
         with costs.metered(self.writes.pids, self.clock) as cost, concurrent.futures.ThreadPoolExecutor() as threads:
-            played = [threads.submit(play, player, route, seconds * factor, *part) for route, *part in parts]
+            played = [threads.submit(play, player, route, seconds * factor, host, scripts)
+                      for route, host, scripts in parts]
             writes, *_ = [each.result().steps for each in played]
         if writes < 0.95 * row.writes_per_s * seconds:
             print(f"(noisy: only {writes} of {row.writes_per_s * seconds:.0f} writes in the row '{row.title}')")

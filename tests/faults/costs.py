@@ -87,7 +87,8 @@ def by_thread(pids: Sequence[int]) -> dict[pathlib.Path, Cost]:
     for thread in (each for pid in pids for each in pathlib.Path(f"/proc/{pid}/task").iterdir()):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The thread has just ended.
             (switches,) = re.findall(r"^voluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text(), re.M)
-            found[thread] = Cost(wake_ups=int(switches), cpu_us=int((thread / "schedstat").read_text().split()[0]) / 1e3)
+            cpu_ns = (thread / "schedstat").read_text().split()[0]
+            found[thread] = Cost(wake_ups=int(switches), cpu_us=int(cpu_ns) / 1e3)
     return found
 
 
