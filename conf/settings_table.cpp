@@ -85,12 +85,10 @@ constexpr SectionRow section_of(std::string_view name, bool active, std::string_
 }
 
 constexpr SectionRow kSections[] = {
-    section_of<&Settings::node>(
-        "node", true,
-        "The name and location of this node, and its threads."),
+    section_of<&Settings::node>("node", true,
+                                "The name and location of this node, and its threads."),
     section_of<&Settings::redis>(
-        "redis", true,
-        "This node's Redis. Leave the section out on a witness or a client node."),
+        "redis", true, "This node's Redis. Leave the section out on a witness or a client node."),
     section_of<&Settings::follow>(
         "follow", false,
         "Follow mode: a primary and its replicas, whose failover Sentinel or a managed service "
@@ -105,9 +103,7 @@ constexpr SectionRow kSections[] = {
         "listen", true,
         "A port or UNIX socket at which the node accepts clients. Write one `[[listen]]` section "
         "for each."),
-    section_of<&Settings::peer>(
-        "peer", false,
-        "The connections between the nodes of a cluster."),
+    section_of<&Settings::peer>("peer", false, "The connections between the nodes of a cluster."),
     section_of<&Settings::admin>(
         "admin", true,
         "The admin port, which serves the status page, metrics and health checks by HTTP. Without "
@@ -131,20 +127,14 @@ constexpr SectionRow kSections[] = {
     section_of<&Settings::merge>(
         "merge", true,
         "What a cluster does with the unreplicated writes of a former primary that returns."),
-    section_of<&Settings::reads>(
-        "reads", true,
-        "When a replica may answer a read."),
+    section_of<&Settings::reads>("reads", true, "When a replica may answer a read."),
     section_of<&Settings::back_pressure>(
         "back_pressure", true,
         "When a voting replica falls behind, the primary delays writes so that it can catch up. "
         "The lag is measured in bytes and in time, and whichever gives the longer delay counts. "
         "Reads are never delayed."),
-    section_of<&Settings::limits>(
-        "limits", true,
-        "Limits on clients' connections and memory."),
-    section_of<&Settings::log>(
-        "log", true,
-        "The log, which goes to standard error."),
+    section_of<&Settings::limits>("limits", true, "Limits on clients' connections and memory."),
+    section_of<&Settings::log>("log", true, "The log, which goes to standard error."),
     section_of<&Settings::slowlog>(
         "slowlog", true,
         "The node's own slow log, which `AZIMUTH SLOWLOG` shows. It measures the time from the "
@@ -182,8 +172,8 @@ constexpr SettingRow kRows[] = {
      .needs_restart = true},
     {.name = "node.workers",
      .field = field<&Settings::node, &NodeSettings::workers>,
-     .doc = "The number of threads that serve clients. One keeps up with one Redis. More help "
-            "with many connections or large values.",
+     .doc = "The number of threads that serve clients. One is enough for most loads. More help "
+            "with many connections, large values or bulk loads.",
      .range = {1, kWorkersMax},
      .needs_restart = true},
     {.name = "node.io",
@@ -756,12 +746,13 @@ constexpr SettingRow kRows[] = {
      .cluster_wide = true},
     {.name = "cluster.hold_timeout_ms",
      .field = field<&Settings::hold, &HoldSettings::timeout_ms>,
-     .doc = "How long a command waits while Redis is unreachable or there is no primary, before its "
-            "client is disconnected (listen.on_loss). A quorum write waits as long for replicas "
-            "before it answers UNCERTAIN. It applies in every mode, and 0 means no wait. With "
-            "follow.sentinels, the default is their down-after-milliseconds plus 5000. With "
-            "[shards], it is 30000. In a cluster, a change of users or settings waits at least "
-            "2.5 s, to outlast a switchover.",
+     .doc =
+         "How long a command waits while Redis is unreachable or there is no primary, before its "
+         "client is disconnected (listen.on_loss). A quorum write waits as long for replicas "
+         "before it answers UNCERTAIN. It applies in every mode, and 0 means no wait. With "
+         "follow.sentinels, the default is their down-after-milliseconds plus 5000. With "
+         "[shards], it is 30000. In a cluster, a change of users or settings waits at least "
+         "2.5 s, to outlast a switchover.",
      .range = {0, 600'000}},
     {.name = "cluster.hold_bytes_max",
      .field = field<&Settings::hold, &HoldSettings::bytes_max>,

@@ -30,7 +30,7 @@ bool BulkWriter::ask_gate() {
 }
 
 bool ReplicationFirst::is_shut() const {
-  return !closed_ && board_.urgent_backlog(uv_now(loop_)) > kTunnelBehindBytes;
+  return on_ && !closed_ && board_.urgent_backlog(uv_now(loop_)) > kTunnelBehindBytes;
 }
 
 void ReplicationFirst::release_waiting() {

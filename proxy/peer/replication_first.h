@@ -58,6 +58,8 @@ class ReplicationFirst {
   // `board` outlives it.
   ReplicationFirst(uv_loop_t* loop, const TunnelBoard& board) : loop_(loop), board_(board) {}
 
+  // While this is off, no writer waits.
+  void set_on(bool on) { on_ = on; }
   // Lets the waiting writers go on, if no tunnel is behind. Call in each turn, before any flush.
   void release() {
     if (!waiting_.empty()) release_waiting();
@@ -86,7 +88,7 @@ class ReplicationFirst {
   const TunnelBoard& board_;
   std::deque<BulkWriter*> waiting_;
   Timer recheck_;  // a tunnel on another worker wakes nobody here
-  bool closed_ = false;
+  bool on_ = true, closed_ = false;
 };
 
 }  // namespace azimuth

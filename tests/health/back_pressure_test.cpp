@@ -94,6 +94,36 @@ constexpr double at(double s) { return 1000 + s; }
 
 }  // namespace
 
+TEST_CASE("a lag that waits for this node's workers is not blamed on a replica") {
+  Loop loop;
+  loop.applies = [](double) { return 2e6; };
+  const bool is_own = GENERATE(true, false);
+  for (int ms = 1; ms <= 3000; ++ms) {
+    if (is_own)
+      loop.pressure.set_workers_backlog(static_cast<std::uint64_t>(loop.own - loop.applied));
+    loop.run(at(ms / 1000.0));
+  }
+  CHECK(loop.delay_us > 0);
+  CHECK(loop.pressure.workers_are_limit() == is_own);
+  CHECK(names(loop.events) ==
+        std::vector<std::string>{is_own ? "workers_at_limit" : "writes_slowed"});
+}
+
+TEST_CASE("the workers are the limit while they are often behind, and not for one large value") {
+  Loop loop;
+  const auto run = [&](double until_s, std::uint64_t backlog) {
+    loop.pressure.set_workers_backlog(backlog);
+    loop.run(at(until_s));
+    return loop.pressure.workers_are_limit();
+  };
+  CHECK_FALSE(run(1, 200 * kMiB));
+  CHECK_FALSE(run(30, 0));
+  CHECK(run(35, 2 * kMiB));
+  CHECK(run(37, 0));
+  CHECK_FALSE(run(50, 0));
+  CHECK(names(loop.events) == std::vector<std::string>{"workers_at_limit"});
+}
+
 TEST_CASE("the curve is 0 below, the cap at the end, and rises without a step between") {
   const BackPressureSettings ramp;
   CHECK(delay_us_at(ramp, -1) == 0);

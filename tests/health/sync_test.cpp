@@ -140,6 +140,8 @@ TEST_CASE("the answer is followed to its end, however it is cut up") {
       CHECK(meter.total() == (marked ? 0 : 5000));
       CHECK(meter.replid() == kId);
       CHECK(meter.offset() == 77);
+      meter.feed("123");
+      CHECK(meter.reached({}) == (marked ? 80 : 94));
     }
   }
   SyncMeter partial;
@@ -148,6 +150,7 @@ TEST_CASE("the answer is followed to its end, however it is cut up") {
   CHECK(partial.phase() == SyncMeter::Phase::kPartial);
   partial.feed("678");
   CHECK(partial.bytes() == 8);
+  CHECK(partial.reached({kId, 101}) == 108);
   SyncMeter refused;
   refused.feed("+PONG\r\n-LOADING Redis is loading\r\n" + std::string(5000, 'x'));
   CHECK(refused.phase() == SyncMeter::Phase::kHandshake);

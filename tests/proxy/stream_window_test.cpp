@@ -96,7 +96,20 @@ TEST_CASE("a window follows a round trip that jumps, and a line that is slow in 
   CHECK(flow.run(10'000) >= flow.offered * 99 / 100);
 }
 
-TEST_CASE("no window grows on a short line, or for a peer whose windows are fixed") {
+TEST_CASE("a replica's window follows its rate on a short line too") {
+  Flow flow(Taker::kReplica, kTunnelWindowBytes);
+  flow.there_ms = 1;
+  flow.back_ms = 0;
+  flow.offered = 10'000;
+  flow.run(1000);
+  CHECK(flow.size() <= 2 * kMiB);
+  flow.offered = 200'000;
+  flow.run(1000);
+  CHECK(flow.size() >= 8 * kMiB);
+  CHECK(flow.size() <= 10 * kMiB);
+}
+
+TEST_CASE("no other window grows on a short line, or for a peer whose windows are fixed") {
   Flow flow(Taker::kRedis);
   flow.there_ms = 1;
   flow.back_ms = 0;
