@@ -278,9 +278,6 @@ void BackPressure::judge_workers(Duration passed) {
   // A long gap between two calls was idle time, whatever has ended it.
   workers_behind_ =
       workers_behind_ * kept(passed) + behind * (1 - kept(std::min(passed, kAskAgain)));
-  const bool delays = pressure_ > 0 && worst() != nullptr && worst()->second.position > 0;
-  const bool is_own_lag = delays && 2 * workers_backlog_ > worst()->second.lag_bytes;
-  if (is_own_lag) workers_behind_ = std::max(workers_behind_, kWorkersLimitFrom);
   const bool is_limit =
       workers_behind_ >= (workers_are_limit_ ? kWorkersLimitUntil : kWorkersLimitFrom);
   if (is_limit && !workers_are_limit_) {

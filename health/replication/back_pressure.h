@@ -120,7 +120,7 @@ class BackPressure {
 
   std::uint32_t delay_us() const { return delay_us_; }
   // Whether this node's workers limit the writes, and no replica does: they have been behind for a
-  // quarter of the last seconds, or most of the lag that delays writes is their backlog.
+  // quarter of the last seconds.
   bool workers_are_limit() const { return workers_are_limit_; }
   const std::map<std::string, Replica, std::less<>>& replicas() const { return replicas_; }
   // Returns the replicas to poll again, because their last reports are too old to control the

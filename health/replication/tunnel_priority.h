@@ -2,11 +2,12 @@
 // goes first"). The tunnel is *behind* while the primary's Redis holds more than kTunnelBehindBytes
 // that the tunnel has not read. If its line has room, only azimuth's worker keeps those bytes back.
 //
-// Two allowances bound what a tunnel can cost the writers. Both are spent only while it is behind:
-//   - Its *patience* shrinks while the line is full, and grows while the line has room. So a short
-//     stall of a fast replica is bridged, and a slow replica has no patience.
-//   - Its *priority* shrinks while the line has room, and is restored when the tunnel has caught
-//     up. It starts at zero, so a copy or a catch-up holds no write (I14).
+// Two allowances bound what a tunnel can cost the writers:
+//   - Its *patience* shrinks while the line is full, and grows while it is behind with room. So a
+//     short stall is bridged. After a longer one the backlog is the replica's, and is *excused*: it
+//     does not count, and a quarter of what the tunnel reads goes to pay it off (I17).
+//   - Its *priority* shrinks while it is behind with room, and is restored when it is not behind.
+// Nothing counts before the tunnel has caught up once, so a copy holds no write (I14).
 //
 // Pure; one for each tunnel.
 #pragma once
@@ -25,9 +26,11 @@ inline constexpr Duration kTunnelPriorityMax = milliseconds(500);
 class TunnelPriority {
  public:
   // Call when the tunnel has read from Redis, and when its line fills up or has room again.
-  // `unread_bytes` is the primary's replication offset minus the tunnel's.
-  void on_change(Instant now, std::uint64_t unread_bytes, bool line_is_full);
+  // `offset` is how far it has read, and Redis has written `unread_bytes` beyond that.
+  void on_change(Instant now, std::uint64_t offset, std::uint64_t unread_bytes, bool line_is_full);
 
+  // The offset from which the backlog counts.
+  std::uint64_t excused_offset() const { return offset_ + excused_bytes_; }
   bool is_behind() const { return behind_; }
   // Unless something changes, a backlog until this time is the worker's doing, not the replica's.
   Instant blames_worker_until() const;
@@ -36,7 +39,8 @@ class TunnelPriority {
 
  private:
   Instant changed_{};
-  Duration patience_{}, priority_{};
+  std::uint64_t offset_ = 0, excused_bytes_ = 0;
+  Duration patience_ = kTunnelPatienceMax, priority_{};
   bool behind_ = false, full_ = false, has_caught_up_ = false;
 };
 

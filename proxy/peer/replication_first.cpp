@@ -59,8 +59,8 @@ void ReplicationFirst::Tunnel::on_change(const ReplicationFirst& gate, std::uint
   if (!place_) place_ = gate.board_.take();
   if (!place_) return;
   const Instant now{static_cast<std::int64_t>(uv_now(gate.loop_))};
-  priority_.on_change(now, gate.board_.beyond(offset), line_is_full);
-  place_->offset = offset;
+  priority_.on_change(now, offset, gate.board_.beyond(offset), line_is_full);
+  place_->offset = priority_.excused_offset();
   place_->blames_worker_until_ms = static_cast<std::uint64_t>(priority_.blames_worker_until().ms);
   place_->holds_writes_until_ms = static_cast<std::uint64_t>(priority_.holds_writes_until().ms);
 }

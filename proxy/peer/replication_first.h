@@ -37,6 +37,7 @@ class BulkWriter {
   void on_writes(ReplicationFirst& gate, std::size_t bytes) {
     if (bytes >= kBulkBytes) become_bulk(gate);
   }
+  bool writes_in_bulk() const { return gate_ != nullptr; }
   // True: neither send nor read until on_tunnels_drained().
   bool waits_for_tunnels() { return gate_ != nullptr && ask_gate(); }
   // Reads once without asking waits_for_tunnels(), and then goes on as usual.

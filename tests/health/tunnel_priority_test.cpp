@@ -1,72 +1,108 @@
 #include "health/replication/tunnel_priority.h"
 
+#include <algorithm>
+
 #include "tests/catch.h"
 
 namespace azimuth::tunnel_priority_test {
 namespace {
 
-constexpr std::uint64_t kBehind = kTunnelBehindBytes + 1;
+// A primary with one tunnel, in steps of a millisecond. Rates are in bytes for each step.
+struct Primary {
+  Primary() { step(0, 0, false); }
 
-struct Tunnel {
-  // Stays in one state for `ms`, and returns for how many of them it has held writes.
-  int run(int ms, std::uint64_t unread_bytes, bool full) {
+  // Returns for how many of the `ms` the writers were held. A `read` of 0 is a full line.
+  int run(int ms, std::uint64_t write, std::uint64_t read) {
     int held = 0;
-    priority.on_change(now, unread_bytes, full);
-    for (int i = 0; i < ms; ++i, now.ms += 1) {
-      if (!full) priority.on_change(now, unread_bytes, full);  // only a line with room is read for
-      held += static_cast<int>(priority.is_behind() && now < priority.holds_writes_until());
-    }
+    for (int i = 0; i < ms; ++i) held += static_cast<int>(step(write, read, read == 0));
     return held;
   }
-  bool blames_worker() const { return now < priority.blames_worker_until(); }
+  bool step(std::uint64_t write, std::uint64_t read, bool is_full) {
+    const bool held = counts_until(priority.holds_writes_until());
+    if (!held) written += write;
+    offset = std::min(written, offset + read);
+    if (!is_full || !was_full) priority.on_change(now, offset, backlog(), is_full);
+    was_full = is_full;
+    now.ms += 1;
+    return held;
+  }
+  bool counts_until(Instant until) const {
+    return now < until && written > priority.excused_offset() + kTunnelBehindBytes;
+  }
+  bool blames_worker() const { return counts_until(priority.blames_worker_until()); }
+  std::uint64_t backlog() const { return written - offset; }
 
   TunnelPriority priority;
   Instant now{1'000'000};
+  std::uint64_t written = 1000, offset = 1000;
+  bool was_full = false;
 };
+
+constexpr std::uint64_t kRead = 100'000;
 
 }  // namespace
 
+TEST_CASE("writers that outrun a tunnel get its rate, and leave a small backlog") {
+  Primary primary;
+  CHECK(primary.run(1000, kRead, kRead) == 0);
+  primary.run(10'000, 4 * kRead, kRead);
+  CHECK(primary.offset == 1000 + 11'000 * kRead);
+  CHECK(primary.backlog() <= kTunnelBehindBytes + 4 * kRead);
+}
+
 TEST_CASE("I14: a tunnel holds no write until it has caught up once") {
-  Tunnel tunnel;
-  CHECK(tunnel.run(2000, 100 * kMiB, false) == 0);
-  CHECK_FALSE(tunnel.blames_worker());
-  CHECK(tunnel.run(10, kTunnelBehindBytes, false) == 0);
-  CHECK(tunnel.run(100, kBehind, false) == 100);
+  Primary primary;
+  primary.priority = {};
+  primary.written += 100 * kMiB;
+  CHECK(primary.run(900, kRead / 10, kRead) == 0);
+  CHECK_FALSE(primary.blames_worker());
+  CHECK(primary.run(1000, kRead / 10, kRead) == 0);
+  CHECK(primary.run(100, 4 * kRead, kRead) > 0);
 }
 
-TEST_CASE("a tunnel that cannot catch up holds writes once, for a bounded time") {
-  Tunnel tunnel;
-  tunnel.run(1, 0, false);
-  CHECK(tunnel.run(10'000, kBehind, false) == kTunnelPriorityMax.ms);
-  CHECK(tunnel.blames_worker());
-  tunnel.run(1, 0, false);
-  CHECK(tunnel.run(100, kBehind, false) == 100);
+TEST_CASE("a huge value holds writes once, for a bounded time") {
+  Primary primary;
+  primary.written += 500 * kMiB;
+  CHECK(primary.run(3000, 1000, kRead) <= kTunnelPriorityMax.ms);
+  CHECK(primary.blames_worker());
 }
 
-TEST_CASE("a short stall of a fast replica is bridged, and a long one ends the wait") {
-  Tunnel tunnel;
-  tunnel.run(1, 0, false);
-  tunnel.run(100, kBehind, false);
-  CHECK(tunnel.run(20, kBehind, true) == 20);
-  tunnel.run(100, kBehind, false);
-  CHECK(tunnel.run(3000, kBehind, true) == kTunnelPatienceMax.ms);
-  CHECK_FALSE(tunnel.blames_worker());
-  CHECK(tunnel.run(100, kBehind, false) == 100);
+TEST_CASE("a short stall is bridged") {
+  Primary primary;
+  primary.run(1000, 4 * kRead, kRead);
+  primary.run(20, 4 * kRead, 0);
+  CHECK(primary.backlog() <= kTunnelBehindBytes + 4 * kRead);
 }
 
-TEST_CASE("I17: a slow replica holds writes hardly longer than its reads take, then not at all") {
-  Tunnel tunnel;
-  tunnel.run(1, 0, false);
-  const auto trickle = [&](int rounds) {
-    int held = 0;
-    for (int i = 0; i < rounds; ++i)
-      held += tunnel.run(1, kBehind, false) + tunnel.run(24, kBehind, true);
-    return held;
-  };
-  CHECK(trickle(100) <= 200);
-  CHECK_FALSE(tunnel.blames_worker());
-  trickle(400);
-  CHECK(trickle(100) == 0);
+TEST_CASE("I17: after a long stall, nobody waits for the catch-up") {
+  Primary primary;
+  primary.run(100, kRead / 5, kRead);
+  CHECK(primary.run(3000, kRead / 5, 0) <= kTunnelPatienceMax.ms);
+  CHECK(primary.run(300, kRead / 5, kRead) == 0);
+  CHECK(primary.backlog() > 30 * kMiB);
+  CHECK_FALSE(primary.blames_worker());
+}
+
+TEST_CASE("a flood pays off the backlog of a stall, at three quarters of the tunnel's rate") {
+  Primary primary;
+  primary.run(150, 4 * kRead, 0);
+  const std::uint64_t backlog = primary.backlog(), before = primary.written;
+  REQUIRE(backlog > 30 * kMiB);
+  primary.run(1000, 4 * kRead, kRead);
+  CHECK(primary.written - before >= 750 * kRead);
+  primary.run(1000, 4 * kRead, kRead);
+  CHECK(primary.backlog() <= kTunnelBehindBytes + 4 * kRead);
+}
+
+TEST_CASE("I17: a slow replica holds no write, and the worker is not blamed for it") {
+  Primary primary;
+  int held = 0;
+  for (int round = 0; round < 400; ++round) {
+    held += primary.run(1, kRead, kRead);
+    CHECK((round < 5 || !primary.blames_worker()));
+    held += primary.run(24, kRead, 0);
+  }
+  CHECK(held <= 2 * kTunnelPatienceMax.ms);
 }
 
 }  // namespace azimuth::tunnel_priority_test
