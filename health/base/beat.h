@@ -18,9 +18,9 @@ constexpr Instant join_beat(Instant beat, Instant due, Duration interval) {
   return due <= beat + milliseconds(interval.ms * 3 / 8) ? earlier_of(beat, due) : due;
 }
 
-// The schedule of work whose interval is about as long as the time between beats. With join_beat(),
-// such work would race each beat. Here it shifts by a twentieth of its interval per run until it
-// meets a beat, and then stays in step. Two runs are 7/8 to 21/20 of an interval apart.
+// The schedule of work that should keep its rate. Its interval is usually a multiple of the time
+// between beats. The work moves forward by a twentieth of its interval per run until it meets a
+// beat, and then stays in step. Two runs are 9/10 to 21/20 of an interval apart.
 class Periodic {
  public:
   explicit Periodic(Instant first = {}) : due_(first) {}
@@ -35,7 +35,7 @@ class Periodic {
   }
   // Returns true if the work is now due.
   bool on_beat(Instant now) {
-    joined_ = now >= ran_ + milliseconds(interval_.ms * 7 / 8);
+    joined_ = now >= ran_ + milliseconds(interval_.ms * 9 / 10);
     if (joined_) due_ = earlier_of(due_, now);
     if (!joined_ && !in_step_) due_ = earlier_of(due_, ran_ + interval_ - shift());
     return joined_;

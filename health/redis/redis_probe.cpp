@@ -47,6 +47,12 @@ void RedisProbe::on_tick(Instant now, uint64_t random) {
   }
 }
 
+void RedisProbe::on_beat(Instant now) {
+  if (phase_ != Phase::kWaitToAsk) return;
+  rounds_.on_beat(now);
+  wakeup_ = rounds_.due();
+}
+
 void RedisProbe::on_connected(Instant now) {
   if (phase_ == Phase::kConnecting) ask(now);
 }
@@ -105,7 +111,8 @@ void RedisProbe::ask(Instant now) {
 
 void RedisProbe::finish_round(Instant now) {
   phase_ = Phase::kWaitToAsk;
-  wakeup_ = now + kProbeInterval;
+  rounds_.on_run(now, kProbeInterval);
+  wakeup_ = rounds_.due();
   backoff_.reset();
   has_worked_ = true;
   state_.refusal = round_refusal_;

@@ -23,6 +23,7 @@
 
 #include "conf/instant.h"
 #include "health/base/backoff.h"
+#include "health/base/beat.h"
 #include "health/redis/redis_state.h"
 
 namespace azimuth {
@@ -78,6 +79,8 @@ class RedisProbe {
 
   // Call at next_wakeup(). `random` is any 64 random bits, for the jitter of the next reconnect.
   void on_tick(Instant now, uint64_t random);
+  // Moves next_wakeup() towards the beats, between two rounds (health/base/beat.h).
+  void on_beat(Instant now);
   void on_connected(Instant now);
   // Call when the connection was refused or lost. `reason` says why.
   void on_disconnected(Instant now, std::string_view reason, uint64_t random);
@@ -123,6 +126,7 @@ class RedisProbe {
   // is kDown, the initial value of `status_`.
   bool told_ = false;
   Instant wakeup_{};
+  Periodic rounds_;
   Instant asked_{};
   size_t answers_ = 0;
   RedisRefusal round_refusal_ = RedisRefusal::kNone;

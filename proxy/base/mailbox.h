@@ -1,7 +1,7 @@
 // Tasks that other threads post to the owner of a loop.
 //
-// Invariant: tasks run in the order in which they were posted. Any thread may call post() and
-// wake(). All other methods belong to the loop's thread.
+// Invariant: tasks run in the order in which they were posted. Any thread may call post(),
+// post_quietly() and wake(). All other methods belong to the loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -40,6 +40,11 @@ class Mailbox {
     tasks_.push_back(std::move(task));
     uv_async_send(&signal_);
     return true;
+  }
+  // Like post(), but does not wake the loop. The task waits for the owner's next call of run().
+  void post_quietly(Task task) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (!closed_) tasks_.push_back(std::move(task));
   }
   void wake() {
     const std::lock_guard<std::mutex> lock(mutex_);

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/control/system/file_limit.h"
 #include "proxy/data/worker.h"
@@ -15,7 +16,7 @@
 namespace azimuth {
 namespace {
 
-constexpr uint64_t kTickMs = 1000;
+constexpr Duration kTickEvery = seconds(1);
 constexpr uint64_t kCheckDrainMs = 100;
 constexpr uint64_t kDepartTickMs = 10;
 constexpr uint64_t kDepartMsMax = 1000;
@@ -106,7 +107,7 @@ Outcome Control::open() {
 
 void Control::run(const SocketAddress& redis) {
   pulses_.start(process_.workers.size());
-  tick_.start(0, kTickMs);
+  tick_.start(0);
   redis_address_ = redis;
   if (group_) group_->start(process_.tls);
   if (group_ && settings_->redis) use_password(group_->config().set_login(*settings_->redis));
@@ -125,7 +126,17 @@ void Control::worker_ended(size_t index) {
   });
 }
 
+void Control::on_beat(Instant now) {
+  if (!tick_.running()) return;
+  ticks_.on_beat(now);
+  tick_.start(ms_until(ticks_.due(), now));
+  if (watch_) watch_->on_beat();
+}
+
 void Control::on_tick() {
+  const Instant now = clock_now();
+  ticks_.on_run(now, kTickEvery);
+  tick_.start(ms_until(ticks_.due(), now));
   event_log().on_tick();
   free_memory_.on_tick(uv_now(&loop_));
   if (!listener_secrets_.runs_command())
@@ -246,7 +257,9 @@ void Control::on_redis_address(const SocketAddress& address) {
 // requests to it have waited as long as they may.
 void Control::watch_machine() {
   const uint64_t silent_ms = watch_ ? watch_->machine_silent_ms() : 0;
-  if (silent_ms == 0 || silent_ms + kTickMs <= settings_->hold.timeout_ms) return;
+  if (silent_ms == 0 ||
+      silent_ms + static_cast<uint64_t>(kTickEvery.ms) <= settings_->hold.timeout_ms)
+    return;
   watch_->give_up_machine("its machine has not answered for " + std::to_string(silent_ms) + " ms");
   process_.post_to_workers(
       [silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
@@ -261,6 +274,7 @@ void Control::make_group(Membership membership) {
     refresh_board();
     if (shutdown_.stepping_down()) check_drain();  // perhaps nobody is left to hand over to
   };
+  hooks.on_beat = [this](Instant now) { on_beat(now); };
   hooks.on_password = [this](const std::string& password) { use_password(password); };
   hooks.on_settings = [this] { use_settings(wiring_->settings()); };
   hooks.on_in_force = std::bind_front(&Control::on_in_force, this);

@@ -22,6 +22,7 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "health/base/beat.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/base/mailbox.h"
 #include "proxy/control/admin/admin_server.h"
@@ -77,6 +78,7 @@ class Control {
 
  private:
   void on_tick();
+  void on_beat(Instant now);
   void on_signal(int number);
 
   void start_watch(const SocketAddress& redis);
@@ -174,6 +176,7 @@ class Control {
 
   uv_loop_t loop_;
   Timer tick_, drain_tick_, departure_;
+  Periodic ticks_;  // when tick_ is due
   uv_signal_t signals_[3];
   Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;

@@ -349,7 +349,8 @@ void Control::take_pulses() {
   for (size_t i = 0; i < process_.workers.size(); ++i) {
     const WorkerPulses::Beat beat = pulses_.ask(i, uv_now(&loop_));
     if (!beat) continue;
-    process_.workers[i]->post([beat](Worker&) { beat->store(true, std::memory_order_relaxed); });
+    process_.workers[i]->post_quietly(
+        [beat](Worker&) { beat->store(true, std::memory_order_relaxed); });
   }
 }
 

@@ -117,6 +117,7 @@ Group::Hooks GroupWiring::group_hooks() {
     process_.post_to_workers(
         [=](Worker& each) { each.backend().replica().on_proof(asked, position); });
   };
+  hooks.on_beat = hooks_.on_beat;
   hooks.on_announced = [this](Position position) {
     process_.floor.raise(position);
     if (process_.applied.of(position.epoch) >= position.offset) return;

@@ -1,8 +1,8 @@
 // Connects a node's Group (the object that runs its part of the cluster protocol) to the worker
 // threads, through their mailboxes. GroupWiring gives the workers each new topology (the list of
 // members and the current primary), and has a worker send the Group's requests to other nodes. It
-// also coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h), and
-// gives both sides the node's settings with the cluster's values (conf/cluster_values.h).
+// also coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h),
+// and gives both sides the node's settings with the cluster's values (conf/cluster_values.h).
 //
 // Invariant: during a switchover, each worker reports when it has no write in flight.
 // Group::on_drained() is called only after all workers have reported in that same switchover. Owned
@@ -34,6 +34,8 @@ class GroupWiring {
     std::function<void()> on_news;
     // Called when the cluster changes the password with which azimuth logs in to Redis.
     std::function<void(const std::string& password)> on_password;
+    // Called when periodic work can share a wake-up (health/base/beat.h).
+    std::function<void(Instant now)> on_beat = [](Instant) {};
     // Called when settings() has changed.
     std::function<void()> on_settings = [] {};
     // Called when all workers use `settings`, which is or was settings().

@@ -76,6 +76,7 @@ void Worker::on_tick() {
   drain_.on_tick();
   sampler().on_tick();
   monitors().on_tick();
+  mailbox_.run(*this);  // last, since a task may end this worker
 }
 
 void Worker::on_mail() {

@@ -4,7 +4,7 @@
 // In a turn of the loop, ready sockets are read: requests go into upstream queues, and replies
 // straight to clients' sockets. Before the loop sleeps, end_turn() writes each queue once.
 //
-// Invariant: other threads call only post(), wake() and the const metrics().
+// Invariant: other threads call only post(), post_quietly(), wake() and the const metrics().
 #pragma once
 
 #include <cstdint>
@@ -63,6 +63,8 @@ class Worker {
   // --- from other threads
   // Runs `task` on this worker's thread. False: the worker has ended, and the task will not run.
   bool post(Mailbox<Worker>::Task task) { return mailbox_.post(std::move(task)); }
+  // Runs `task` by the next tick, without a wake-up of its own.
+  void post_quietly(Mailbox<Worker>::Task task) { mailbox_.post_quietly(std::move(task)); }
   // An offset that this worker is waiting for has been reached.
   void wake() { mailbox_.wake(); }
   const WorkerMetrics& metrics() const { return metrics_; }

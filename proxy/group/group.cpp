@@ -349,8 +349,14 @@ void Group::beat(Instant now) {
   gossip_.on_beat(now);
   take_gossip(now);
   proofs_.on_beat(now);
+  if (!published_.leading) poll_in_beat(now);
+}
+
+// The primary's node polls a moment later, when a replica's request for a proof wakes Redis anyway.
+void Group::poll_in_beat(Instant now) {
   config_.on_beat(now);
   if (redis_.started()) redis_.control().on_beat(now);
+  hooks_.on_beat(now);
 }
 
 // Passes leadership's order on to Redis. A node without a say orders a fence instead, and so does

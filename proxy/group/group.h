@@ -99,6 +99,8 @@ class Group {
     Proofs::Take on_proof = [](Instant, Position) {};
     // Called when the primary's node announces its replication offset (replication/proofs.h).
     std::function<void(Position)> on_announced = [](Position) {};
+    // Called when periodic work can share a wake-up (health/base/beat.h).
+    std::function<void(Instant now)> on_beat = [](Instant) {};
     // The reads that wait for this member's read lease can go on.
     std::function<void()> on_read_lease = [] {};
     // A node has answered a ping, or has died.
@@ -247,6 +249,7 @@ class Group {
   void take_gossip(Instant now);
   void take_leadership(Instant now);
   void beat(Instant now);
+  void poll_in_beat(Instant now);
   void set_lease();
   void share_view();
   void order(Instant now, const RedisOrder& wanted);

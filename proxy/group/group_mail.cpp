@@ -324,7 +324,10 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   if (read_leases_.on_message(now, sender, *message)) return false;
   if (copies_.on_message(now, sender, *message)) return false;
   if (announcer_.on_message(sender, *message)) return false;
-  if (proofs_.on_message(now, sender, *message)) return false;
+  if (proofs_.on_message(now, sender, *message)) {
+    if (std::holds_alternative<AskOffset>(*message)) poll_in_beat(now);
+    return false;
+  }
   share_facts(now);  // so that a reply carries Redis's latest offset
   leadership_.on_message(now, envelope.sender, *message, random());
   return true;

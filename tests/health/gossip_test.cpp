@@ -523,6 +523,26 @@ TEST_CASE("I9: garbage, and packets cut short, change nothing") {
   CHECK(gossip.nodes().size() == size);
 }
 
+TEST_CASE("a beat starts a probe that is nearly due, and leaves an overdue one to the timer") {
+  const auto pings_in_beat_at = [](Instant beat) {
+    Gossip gossip(Network::record("me", "me:1"), GossipTimes{}, Instant{0});
+    gossip.on_tick(Instant{0}, 1);
+    Gossip other(Network::record("x", "x:1"), GossipTimes{}, Instant{0});
+    other.set_seeds({"me:1"});
+    other.on_tick(Instant{1}, 1);
+    for (const auto& packet : other.take_outbox().packets)
+      gossip.on_packet(Instant{1}, "x:1", packet.bytes, 1);
+    gossip.on_tick(Instant{std::min<std::int64_t>(beat.ms, 199)}, 1);
+    (void)gossip.take_outbox();
+    gossip.on_beat(beat);
+    return gossip.take_outbox().packets.size();
+  };
+  REQUIRE(GossipTimes{}.probe_interval == milliseconds(200));
+  CHECK(pings_in_beat_at(Instant{150}) == 0);
+  CHECK(pings_in_beat_at(Instant{190}) == 1);
+  CHECK(pings_in_beat_at(Instant{900}) == 0);
+}
+
 TEST_CASE("I8: however many nodes are told of, memory is bounded") {
   Gossip gossip(Network::record("me", "me:1"), GossipTimes{}, Instant{0});
   for (int i = 0; i < static_cast<int>(kGossipNodesMax) + 500; ++i) {

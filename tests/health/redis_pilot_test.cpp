@@ -116,6 +116,23 @@ const std::string kLift = "CONFIG SET min-replicas-to-write 1";
 
 }  // namespace
 
+TEST_CASE("a beat brings the pilot's next round forward, but not the limit on Redis's silence") {
+  Story s;
+  s.lead(1);
+  s.pass(5000);
+  const Instant due = s.pilot.next_wakeup();
+  s.pilot.on_beat(due - milliseconds(300));
+  CHECK(s.pilot.next_wakeup() == due);
+  s.pilot.on_beat(due - milliseconds(100));
+  CHECK(s.pilot.next_wakeup() == due - milliseconds(100));
+  s.silent = true;
+  s.pass(500);
+  REQUIRE_FALSE(s.unanswered.empty());
+  const Instant limit = s.pilot.next_wakeup();
+  s.pilot.on_beat(limit - milliseconds(1));
+  CHECK(s.pilot.next_wakeup() == limit);
+}
+
 TEST_CASE("the fence comes first on each connection") {
   Story s;
   CHECK_FALSE(s.pilot.facts().fenced);

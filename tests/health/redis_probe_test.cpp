@@ -76,6 +76,19 @@ struct Story {
 
 }  // namespace
 
+TEST_CASE("a beat brings the probe's next round forward, but not the limit on Redis's silence") {
+  Story s;
+  s.bring_up();
+  const Instant beat = s.probe.next_wakeup() - milliseconds(60);
+  s.probe.on_beat(beat);
+  CHECK(s.probe.next_wakeup() == beat);
+  s.tick_at_wakeup();
+  REQUIRE(s.out.ask);
+  const Instant limit = s.probe.next_wakeup();
+  s.probe.on_beat(limit - milliseconds(1));
+  CHECK(s.probe.next_wakeup() == limit);
+}
+
 TEST_CASE("a Redis comes up") {
   Story s;
   s.tick();

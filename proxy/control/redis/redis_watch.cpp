@@ -114,6 +114,11 @@ void RedisWatch::set_settings(const RedisSettings& settings) {
   replace("the settings have a new login");
 }
 
+void RedisWatch::on_beat() {
+  probe_.on_beat(now());
+  if (running_) client_.wake_in(ms_until(probe_.next_wakeup(), now()));
+}
+
 void RedisWatch::close() {
   running_ = false;
   drop_connection();
@@ -144,7 +149,10 @@ void RedisWatch::carry_out() {
     if (!outbox.events.empty()) hooks_.on_news();
     if (outbox.connect) client_.connect(settings_.address, tls_);
     const auto on_reply = [this](const ParsedReply& reply) { on_probe_reply(reply); };
-    if (outbox.ask && client_.connected()) client_.ask(kProbeCommands, on_reply);
+    if (outbox.ask && client_.connected()) {
+      client_.ask(kProbeCommands, on_reply);
+      client_.ask({{"INFO"}}, [this](const ParsedReply& info) { on_usage_reply(info); });
+    }
     if (outbox.ping && client_.connected()) client_.ask({{"PING"}}, on_reply);
     if (!outbox.close && !outbox.connect && !outbox.ask && outbox.events.empty()) break;
   }
@@ -231,7 +239,9 @@ void RedisWatch::drop_connection() {
 // --- sending commands to Redis and handling the replies ----------------------------------------
 
 // Handles the reply to INFO. If the list of modules has changed, COMMAND will be sent again.
-void RedisWatch::on_usage_reply(std::string_view info) {
+void RedisWatch::on_usage_reply(const ParsedReply& reply) {
+  if (reply.kind != ParsedReply::Kind::kText) return hooks_.on_free_connections(UINT32_MAX);
+  const std::string_view info = reply.text;
   usage_ = read_usage(info);
   hooks_.on_free_connections(free_connections_in(info));
   const size_t at = info.find("# Modules");
@@ -257,8 +267,6 @@ void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   }
   ask_commands();
   ask_clients();
-  if (probe_.state().refusal != RedisRefusal::kNone) return hooks_.on_free_connections(UINT32_MAX);
-  client_.ask({{"INFO"}}, [this](const ParsedReply& info) { on_usage_reply(info.text); });
 }
 
 // Sends COMMAND once per Redis process, after its first probe. If Redis reports no run_id, a

@@ -62,6 +62,7 @@ class RedisWatch {
   void start();
   // Applies reloaded settings. New credentials are tried at once, on a new connection.
   void set_settings(const RedisSettings& settings);
+  void on_beat();  // see health/base/beat.h
   // Disconnects and stops probing. Safe to call twice.
   void close();
 
@@ -99,7 +100,7 @@ class RedisWatch {
   void on_lost(std::string_view reason, int error);
   void on_probe_reply(const ParsedReply& reply);
   void on_commands_reply(const ParsedReply& reply);
-  void on_usage_reply(std::string_view info);
+  void on_usage_reply(const ParsedReply& reply);
   void ask_commands();
   void ask_clients();
   void lost(std::string_view reason);
