@@ -24,6 +24,12 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     relays_->set_askers([this](const SocketAddress& redis) {
       return asker(redis, worker_.settings().redis->address);
     });
+    // Half of the spare memory stays for this node's own clients.
+    relays_->set_spare(
+        {.admits_bulk = [&] { return backend.pool().admits_far_bulk(); },
+         .keeps_bulk = [&] { return backend.pool().keeps_far_bulk(); },
+         .reply_bytes = &process.unread_bytes,
+         .reply_bytes_max = [&] { return worker.clients().output_limit().spare() / 2; }});
     QuorumRule& rule = relays_->quorum_rule();
     rule.find_asker = [this](const SocketAddress& redis) {
       return asker(redis, worker_.settings().redis->address, kAskProcessAndOffset);

@@ -97,6 +97,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
   // its writes uncertain.
   void check_guard() {
     if (finished()) return;
+    if (last_guard_) return check_last_guard();
     const QuorumGuard::Verdict verdict = async_.guard->judge(epoch);
     if (verdict == QuorumGuard::Verdict::kTooLate) return finish(StreamEnd::kRefused);
     if (verdict == QuorumGuard::Verdict::kSafe && may_read()) pass_withheld();
@@ -106,7 +107,10 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
   void hold() {
     work_.reset();
     if (stream() == nullptr) return;
-    if (is_open_for_commands() && !owner_.lead_.successor.empty()) stream()->note(kMayWindDownNote);
+    if (is_open_for_commands() && !owner_.lead_.successor.empty()) {
+      stream()->note(kMayWindDownNote);
+      if (may_read_ahead()) stream()->note(kMayReadAheadNote);
+    }
     stream()->hold();
   }
   bool is_open_for_commands() const {
@@ -117,7 +121,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     if (!work_ || parked || uv_now(owner_.loop_) - work_told_ms_ > kRelayInUseMs) return {};
     return {work_->client, work_->age_ms + uv_now(owner_.loop_) - work_told_ms_};
   }
-  // Whether this stream of commands stays only for the rest of a reply (kWindsDownNote).
+  // Whether this stream of commands stays only for replies that need no lease any more.
   bool finishes_reply() const { return parked && winds_down_; }
   bool has_stopped_requests() const { return is_stopped() && midway() && !finishes_reply(); }
   // Lets a stream of reads finish the reply that it may be in. False: there is no such reply.
@@ -164,10 +168,10 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     if (payload == kSubscribesNote || payload == kStandsByNote)
       stands_by = payload == kStandsByNote;
     if (payload == kGoesOnNote && std::exchange(parked, false)) ++owner_.commands_;
-    if (payload == kWindsDownNote && is_open_for_commands()) {
-      winds_down_ = true;
-      return on_stream_hold();
-    }
+    if (payload == kWindsDownNote && is_open_for_commands()) return stay_for_replies();
+    if (payload == kReadAheadNote || payload == kReadAheadForQuorumNote)
+      return take_replies(payload == kReadAheadForQuorumNote);
+    if (payload == kBulkNote) return on_bulk();
     if (payload == kHangUpNote) return hang_up();
     const bool is_repeat = std::exchange(async_.repeat_follows, payload == kInheritsAsyncNote);
     if (payload == kAsyncNote && !is_repeat)
@@ -223,6 +227,10 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
   }
   bool is(std::uint64_t relay) const { return sync_ && sync_->id() == relay; }
   void on_tick() {
+    if (bulk_ && stream() != nullptr && !owner_.hooks_.spare.keeps_bulk()) {
+      bulk_ = false;
+      stream()->note(kFewConnectionsNote);
+    }
     if (!sync_) return;
     sync_->on_tick(uv_now(owner_.loop_), stream_full());
     if (!sync_->is_behind()) return;
@@ -299,16 +307,62 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     return is_guarded() || (async_.was_guarded && !passes_gate());
   }
   void on_withheld() override {
-    if (!async_.guard)
-      async_.guard = std::make_unique<QuorumGuard>(owner_.loop_, owner_.lead_.quorum_rule,
-                                                   owner_.lease_, redis_);
+    if (!async_.guard) async_.guard = make_guard();
     async_.guard->on_withheld();
     owner_.waiting_.guarded.push_back(this);
   }
   bool is_in_use() const {
-    return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs ||
+    return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs || reads_ahead() ||
            ((stream_full() || withholds()) && !subscribes);
   }
+  void on_bulk() {
+    bulk_ = owner_.hooks_.spare.admits_bulk();
+    if (bulk_) return;
+    stream()->note(kFewConnectionsNote);
+    finish(StreamEnd::kRefused);
+  }
+
+  // --- downloads in a switchover
+  void stay_for_replies() {
+    winds_down_ = true;
+    on_stream_hold();
+  }
+  // A Redis that the cluster takes over has no safe offset, and its epoch ends without a fence.
+  bool may_read_ahead() const {
+    return is_open_for_commands() && epoch != 0 && !reads_ahead() &&
+           owner_.hooks_.spare.reply_bytes != nullptr;
+  }
+  // A relay does not count replies. Redis closes the connection behind its answer to QUIT, and so
+  // shows that it has run and answered every request.
+  void take_replies(bool for_quorum) {
+    if (!may_read_ahead()) return;
+    needs_quorum_ = for_quorum;
+    read_ahead(*owner_.hooks_.spare.reply_bytes, owner_.hooks_.spare.reply_bytes_max());
+    queue_copy(kQuitRequest);
+  }
+  void on_read_all() override {
+    if (!needs_quorum_) return on_replies_safe();
+    last_guard_ = make_guard();
+    last_guard_->on_withheld();
+    owner_.waiting_.guarded.push_back(this);
+  }
+  void check_last_guard() {
+    const QuorumGuard::Verdict verdict = last_guard_->judge(epoch);
+    if (verdict == QuorumGuard::Verdict::kTooLate) return finish(StreamEnd::kRefused);
+    if (verdict == QuorumGuard::Verdict::kWait) return owner_.waiting_.guarded.push_back(this);
+    last_guard_.reset();
+    on_replies_safe();
+  }
+  void on_replies_safe() {
+    stay_for_replies();
+    stream()->note(kHasReadNote);
+    end_when_passed();
+  }
+  std::unique_ptr<QuorumGuard> make_guard() const {
+    return std::make_unique<QuorumGuard>(owner_.loop_, owner_.lead_.quorum_rule, owner_.lease_,
+                                         redis_);
+  }
+
   void on_busy(std::string_view note) {
     const std::string_view client = note.substr(note.find(' ') + 1, kRedisSaysBytesMax);
     work_ = OpenWork{std::string(client), leading_number(note)};
@@ -444,6 +498,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     first_ = {};
     if (asker_) asker_->forget(*this);
     async_.guard.reset();
+    last_guard_.reset();
     standby_.reset();
     end_turn();
     owner_.bury(*this);
@@ -467,6 +522,10 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
   Standbys::Place standby_;  // until Redis has answered the HELLO behind its subscriptions
   FrameCount standby_frames_;
   bool winds_down_ = false;
+  bool bulk_ = false;  // until it is told to end
+  // Of a stream whose replies are read ahead. The guard covers all of them.
+  bool needs_quorum_ = false;
+  std::unique_ptr<QuorumGuard> last_guard_;
   // Of a stream of reads.
   struct {
     std::uint64_t floor = 0, at_ms = 0;  // the last floor that it was told; its last answer

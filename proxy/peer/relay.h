@@ -9,6 +9,7 @@
 //   - Redis's answers are passed back only while the lease holds, too: Redis may have run the
 //     command late, when another node was already leading (I4). A stream that has sent
 //     kWindsDownNote is exempt, since its opener takes only a reply that began under the lease.
+//     After kReadAheadNote, answers are read under the lease, and may be passed back later.
 //   - A stream that has sent kAsyncNote, or whose release sends none, waits for the AsyncGate.
 //   - After kInheritsAsyncNote, replies wait for the QuorumGuard if the cluster's durability is
 //     `quorum` (I3). Otherwise that note counts as kAsyncNote.
@@ -29,6 +30,7 @@
 // Owned by one worker.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -75,6 +77,17 @@ inline constexpr std::string_view kBusyNote = "busy ";
 // one reply. Redis gets nothing more from that stream, which stays open until its opener ends it.
 inline constexpr std::string_view kMayWindDownNote = "may wind down";
 inline constexpr std::string_view kWindsDownNote = "winds down";
+// The same for a stream that needs all of its replies (frames.md). The relay takes them out of
+// Redis, and sends kHasReadNote once it has the last one, and a quorum its data if that was asked.
+inline constexpr std::string_view kMayReadAheadNote = "may read ahead";
+inline constexpr std::string_view kReadAheadNote = "read ahead";
+inline constexpr std::string_view kReadAheadForQuorumNote = "read ahead for quorum";
+inline constexpr std::string_view kHasReadNote = "has read";
+
+// The first note of a bulk connection, and the answer when Redis cannot spare that connection. A
+// new stream is then refused. An open one is to end after its replies.
+inline constexpr std::string_view kBulkNote = "bulk";
+inline constexpr std::string_view kFewConnectionsNote = "few connections";
 
 // A note in front of a refusal: this node still leads, and is only holding requests back for a
 // switchover.
@@ -105,6 +118,17 @@ class Relays final : public StreamHost {
   // Answers a note on a stream of reads (proof_note.h, lease_note.h); empty: with nothing.
   using AnswerNote = std::function<std::string(std::string_view note)>;
   void set_proofs(AnswerNote answer) { hooks_.answer_proofs = std::move(answer); }
+  // What the node can spare for other nodes' heavy clients.
+  struct Spare {
+    // Whether Redis has a connection for a new bulk stream, and for the open ones.
+    std::function<bool()> admits_bulk = [] { return true; };
+    std::function<bool()> keeps_bulk = [] { return true; };
+    // The bytes of replies that the node keeps, and up to how many a relay may read ahead. While
+    // `reply_bytes` is null, no relay offers that.
+    std::atomic<std::uint64_t>* reply_bytes = nullptr;
+    std::function<std::uint64_t()> reply_bytes_max;
+  };
+  void set_spare(Spare spare) { hooks_.spare = std::move(spare); }
   // Its functions must be set before it is put in force.
   QuorumRule& quorum_rule() { return lead_.quorum_rule; }
   // Tells the streams of reads of an announced offset that the local replica lacks (proof_note.h).
@@ -214,6 +238,7 @@ class Relays final : public StreamHost {
     std::function<void(const CopyNews&)> on_copy;
     FindAsker find_asker;
     AnswerNote answer_proofs;
+    Spare spare;
     std::function<void()> on_read = [] {};
   } hooks_;
   std::size_t tunnels_ = 0;

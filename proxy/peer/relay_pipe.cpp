@@ -144,7 +144,7 @@ void Pipe::on_readable() {
 }
 
 void Pipe::read_now() {
-  if (stream_ == nullptr || connecting_ || withholds()) return;
+  if (stream_ == nullptr || connecting_ || withholds() || has_read_all()) return;
   if (asking_) {
     const ssize_t n = socket_->read(scratch_.data(), scratch_.size());
     if (n == -EAGAIN) return;
@@ -156,7 +156,7 @@ void Pipe::read_now() {
     on_kept_back();
     return update_poll();
   }
-  const std::size_t room = std::min(stream_->room(), scratch_.size());
+  const std::size_t room = this->room();
   if (room == 0) {
     stream_full_ = true;
     stream_->await_room();
@@ -165,6 +165,11 @@ void Pipe::read_now() {
   }
   const ssize_t n = socket_->read(scratch_.data(), room);
   if (n == -EAGAIN) return;
+  if (n <= 0 && ahead_) {
+    ahead_->read_all = true;
+    update_poll();
+    return on_read_all();
+  }
   if (n <= 0) return finish(StreamEnd::kDone);
   const std::string_view bytes(scratch_.data(), static_cast<std::size_t>(n));
   on_socket_bytes(bytes);
@@ -178,9 +183,15 @@ void Pipe::read_now() {
   if (!finished_) on_passed(bytes);
 }
 
+// How many bytes pass_on() takes now, up to one read.
+std::size_t Pipe::room() const {
+  if (ahead_ && ahead_->kept < ahead_->kept_max) return scratch_.size();
+  return ahead_ && !ahead_->bytes.empty() ? 0 : std::min(stream_->room(), scratch_.size());
+}
+
 void Pipe::pass_withheld() {
   if (stream_ == nullptr) return;
-  const std::string bytes = withheld_.substr(0, stream_->room());
+  const std::string bytes = withheld_.substr(0, room());
   withheld_ = withheld_.substr(bytes.size());
   if (!bytes.empty()) pass_on(bytes);
   if (!bytes.empty() && !finished_) on_passed(bytes);
@@ -190,8 +201,34 @@ void Pipe::pass_withheld() {
 // All of it, since what is not taken is kept by nobody; a reply with a hole in it would be worse
 // than none.
 void Pipe::pass_on(std::string_view bytes) {
+  if (ahead_) [[unlikely]] {
+    ahead_->kept += bytes.size();
+    ahead_->bytes.append(bytes);
+    return pass_ahead();
+  }
   const iovec piece{const_cast<char*>(bytes.data()), bytes.size()};
   if (stream_->send(&piece, 1) != bytes.size() && !finished_) finish(StreamEnd::kDone);
+}
+
+void Pipe::read_ahead(std::atomic<std::uint64_t>& kept, std::uint64_t kept_max) {
+  ahead_ = std::make_unique<Ahead>(Ahead{kept, kept_max, written_ + queue_.size()});
+  on_stream_writable();
+}
+
+void Pipe::end_when_passed() {
+  ahead_->ends = true;
+  pass_ahead();
+}
+
+void Pipe::pass_ahead() {
+  if (stream_ == nullptr) return;
+  OutQueue& bytes = ahead_->bytes;
+  iovec pieces[kIovecsMax];
+  const std::size_t n = stream_->send(pieces, bytes.fill(pieces, kIovecsMax));
+  bytes.consume(n);
+  ahead_->kept -= n;
+  if (!bytes.empty()) return stream_->await_room();
+  if (ahead_->ends) finish(StreamEnd::kDone);
 }
 
 void Pipe::look_again() {
@@ -201,7 +238,7 @@ void Pipe::look_again() {
 
 // Answers that are here already: each is one outcome less that nobody knows.
 void Pipe::read_last_words() {
-  while (stream_ != nullptr && !withholds() && may_read()) {
+  while (stream_ != nullptr && !withholds() && !ahead_ && may_read()) {
     const std::size_t room = std::min(stream_->room(), scratch_.size());
     const ssize_t n = room == 0 ? 0 : socket_->read(scratch_.data(), room);
     if (n <= 0) return;
@@ -214,6 +251,7 @@ void Pipe::read_last_words() {
 void Pipe::on_stream_writable() {
   stream_full_ = false;
   on_stream_room();
+  if (ahead_) pass_ahead();
   update_poll();
 }
 
@@ -229,13 +267,14 @@ void Pipe::finish(StreamEnd end) {
   if (end == StreamEnd::kRefused && !connecting_ && !asking_) read_last_words();
   before_close();
   socket_.close();
-  if (stream_ != nullptr) std::exchange(stream_, nullptr)->end(end, written_);
+  if (ahead_) ahead_->kept -= std::exchange(ahead_->bytes, OutQueue()).size();
+  if (stream_ != nullptr) std::exchange(stream_, nullptr)->end(end, written());
   on_finished();
 }
 
 void Pipe::update_poll() {
-  const bool read =
-      !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_ && !withholds();
+  const bool read = !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_ &&
+                    !withholds() && !has_read_all();
   const int events =
       (read ? Wire::kReadable : 0) | (connecting_ || want_write_ ? Wire::kWritable : 0);
   socket_.watch(events, on_poll);

@@ -2,7 +2,8 @@
 // for Redis are made of it: a relay (far side) and a tunnel (near side).
 //
 // Invariants: reads from the socket no more than the stream takes at once, so at most one read
-// is kept in that direction; of the other at most a window and a quarter waits for the socket (I8).
+// is kept in that direction, unless read_ahead() allows more; of the other at most a window and a
+// quarter waits for the socket (I8).
 // Bytes that the stream brought go to the socket only after may_write() has said yes, asked right
 // before each write, and the socket is read only after may_read() has; while an answer to ask() is
 // awaited, nothing passes. Owned by one worker.
@@ -10,6 +11,8 @@
 
 #include <uv.h>
 
+#include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -55,7 +58,7 @@ class Pipe : public StreamUser {
   // The socket has more to say than the stream takes now.
   bool stream_full() const { return stream_full_; }
   // Bytes of the stream that the socket has taken.
-  std::uint64_t written() const { return written_; }
+  std::uint64_t written() const { return ahead_ ? std::min(written_, ahead_->brought) : written_; }
   // Like on_stream_end(), but the socket stays open until it has taken all that the stream brought.
   void end_when_written();
   std::size_t queued_bytes() const { return queue_.size(); }
@@ -88,7 +91,15 @@ class Pipe : public StreamUser {
   bool withholds() const { return !withheld_.empty(); }
   // Gives the stream as much of them as it takes. Call again in a later turn while withholds().
   void pass_withheld();
-  // The stream has taken them, so a NOTE no longer takes the room that they were read for.
+  // From now on the socket is read faster than the stream takes its bytes. `kept` counts the bytes
+  // that wait, along with other memory, and must outlive the pipe. Reading ahead pauses while
+  // `kept` is above `kept_max`. The socket's end leads to on_read_all(), and ends nothing.
+  void read_ahead(std::atomic<std::uint64_t>& kept, std::uint64_t kept_max);
+  bool reads_ahead() const { return ahead_ != nullptr; }
+  virtual void on_read_all() {}
+  // Call after on_read_all(). Ends both sides once the stream has taken all bytes.
+  void end_when_passed();
+  // The stream or read_ahead() has taken them, so a NOTE no longer takes their room.
   virtual void on_passed(std::string_view) {}
   virtual void on_connected() {}
   virtual void on_not_connected(const Wire&) {}
@@ -108,7 +119,10 @@ class Pipe : public StreamUser {
   static void on_poll(void* owner, int status, int events);
   void on_readable();
   void read_last_words();
+  std::size_t room() const;
+  bool has_read_all() const { return ahead_ && ahead_->read_all; }
   void pass_on(std::string_view bytes);
+  void pass_ahead();
   void update_poll();
   void pause_when_full();
 
@@ -128,6 +142,14 @@ class Pipe : public StreamUser {
   bool hung_up_ = false;
   OutQueue queue_{OutQueue::kLongTailBytes};
   std::string withheld_;
+  struct Ahead {
+    std::atomic<std::uint64_t>& kept;
+    std::uint64_t kept_max;
+    std::uint64_t brought;  // by the stream. Bytes that are queued later are this node's own.
+    OutQueue bytes{OutQueue::kLongTailBytes};
+    bool read_all = false, ends = false;
+  };
+  std::unique_ptr<Ahead> ahead_;
   std::uint64_t written_ = 0;
 };
 

@@ -121,6 +121,19 @@ class HandOverHold {
     };
     return queue_.find(is_needed).index == queue_.size();
   }
+  // Whether everything in front of the fence is sent, and is a plain request or a part of a
+  // transaction. Such a request neither blocks nor changes its session, so its reply may come late.
+  bool has_sent_only_plain() {
+    const auto is_special = [&](const Entry& entry, uint64_t place) {
+      if (place >= queue_.sent() || entry.injected || entry.answered()) return false;
+      const bool plain = entry.topic == Topic::kNone && entry.kind == EntryKind::kReply;
+      return !plain && !entry.bound && entry.topic != Topic::kTransaction;
+    };
+    return queue_.sent() == queue_.fence() && queue_.find(is_special).index == queue_.size() &&
+           queue_.find([&](const Entry&, uint64_t place) {
+                   return place >= queue_.sent();
+                 }).place == queue_.sent();
+  }
 
  private:
   static constexpr uint64_t kTellAgainMs = 100;

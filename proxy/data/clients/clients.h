@@ -65,6 +65,9 @@ class OutputBufferLimit {
 
   // This worker's part of limits.buffered_bytes_max.
   uint64_t share() const;
+  // How many bytes of unread replies all workers together may buffer before each worker is limited
+  // to its share().
+  uint64_t spare() const;
   // The client is cut if it leaves more bytes than this unread.
   uint64_t most_for(const Client& client) const;
 
@@ -78,7 +81,6 @@ class OutputBufferLimit {
   };
 
   uint64_t now_ms() const;
-  uint64_t spare() const;
   bool has_little(const Client& client) const {
     return client.unread <= kSmallReceiveBytes || below_high_water(client);
   }

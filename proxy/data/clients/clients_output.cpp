@@ -212,8 +212,6 @@ uint64_t OutputBufferLimit::share() const {
   return worker_.settings().limits.buffered_bytes_max / worker_.process().workers.size();
 }
 
-// Returns how many bytes of unread replies all workers together may buffer before each worker is
-// limited to its share().
 uint64_t OutputBufferLimit::spare() const {
   return std::min(worker_.settings().limits.buffered_bytes_max / 4 * 3,
                   worker_.process().memory_bytes / 4);

@@ -346,7 +346,7 @@ const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p
     // No request is outstanding, so this must be the reply to the QUIT that azimuth sends for a
     // subscriber in a switchover. The reply shows that the former primary has sent its last
     // message.
-    if (*p == '+' && queue_.begin() >= queue_.sent()) [[unlikely]] {
+    if (*p == '+' && queue_.begin() >= queue_.sent() && !winds_down()) [[unlikely]] {
       move_.heard_all = true;
       lost("the primary has moved", true);
       return end;

@@ -31,6 +31,7 @@ constexpr size_t kBulkConnectionsMax = 4;
 // A bulk connection opens only while Redis's maxclients allows so many more. They close below half
 // of that, so that other programs can still connect to Redis.
 constexpr uint32_t kBulkFreeConnectionsMin = 32;
+constexpr uint32_t kBulkKeptFreeMin = kBulkFreeConnectionsMin / 2;
 
 // Whether the offsets by which reads are routed hold for the process behind this connection.
 bool is_vouched_for(const Upstream& upstream) {
@@ -330,7 +331,8 @@ Upstream* Pool::choose_bulk(const Upstream& usual) {
   Identity& identity = *usual.identity();
   Upstream* best = nullptr;
   size_t count = 0;
-  bool may_open = has_free(kBulkFreeConnectionsMin) && !backend_.holding() && !worker_.draining();
+  bool may_open =
+      has_free(usual, kBulkFreeConnectionsMin) && !backend_.holding() && !worker_.draining();
   for (Upstream* each : identity.bulk) {
     if (each->role() != usual.role() || each->seat() != usual.seat() || each->retired()) continue;
     ++count;
@@ -366,10 +368,24 @@ Upstream& Pool::login_judge() {
 
 bool Pool::redis_full() const { return worker_.now_ms() < full_until_ms_; }
 
-bool Pool::keeps_bulk() const { return has_free(kBulkFreeConnectionsMin / 2); }
+bool Pool::keeps_bulk(const Upstream& bulk) const { return has_free(bulk, kBulkKeptFreeMin); }
 
-bool Pool::has_free(uint32_t connections) const {
-  return !redis_full() && worker_.process().free_connections >= connections;
+// Many nodes may ask between two INFOs, so each connection is taken off the count at once.
+bool Pool::admits_far_bulk() {
+  std::atomic<uint32_t>& free = worker_.process().free_connections;
+  uint32_t seen = free;
+  while (seen >= kBulkFreeConnectionsMin) {
+    if (free.compare_exchange_weak(seen, seen - 1)) return true;
+  }
+  return false;
+}
+
+bool Pool::keeps_far_bulk() const { return worker_.process().free_connections >= kBulkKeptFreeMin; }
+
+// Only the primary's node knows the count of a remote primary, and that node decides (kBulkNote).
+bool Pool::has_free(const Upstream& like, uint32_t connections) const {
+  const bool far = !like.traits().at_replica && backend_.target().kind == TargetKind::kFar;
+  return !redis_full() && (far || worker_.process().free_connections >= connections);
 }
 
 // Whether the connection failed because Redis has no connections left. With TLS, Redis closes a new
@@ -440,7 +456,8 @@ void Pool::retarget() {
     for (Upstream* each : std::exchange(identity->idle, {})) each->close();
   }
   for_each([](Upstream& each) {
-    if (!each.waits_for_lease() && !each.winds_down()) each.retarget();
+    if (each.winds_down()) return each.check_former_primary();
+    if (!each.waits_for_lease()) each.retarget();
   });
 }
 

@@ -86,8 +86,12 @@ class Pool {
   Upstream& login_judge();
   // Whether Redis has recently run out of connections. The pool then keeps no spare ones.
   bool redis_full() const;
-  // Whether Redis can spare the bulk connections that are open.
-  bool keeps_bulk() const;
+  // Whether Redis can spare this open bulk connection, as far as this node knows.
+  bool keeps_bulk(const Upstream& bulk) const;
+  // Whether this node's Redis can spare another node's new bulk connection, which then counts as
+  // open. The second function asks about those that are open.
+  bool admits_far_bulk();
+  bool keeps_far_bulk() const;
   // Returns the identity's connection for changing users and settings at `server`, which is run by
   // Sentinel or a managed service.
   ChangeUpstream& for_changes(Identity& identity, const Member& server);
@@ -121,7 +125,7 @@ class Pool {
   bool has_many_users() const;
   void set_lone(Identity& identity) const;
   Upstream& fill(Identity& identity, Role role, uint8_t seat);
-  bool has_free(uint32_t connections) const;
+  bool has_free(const Upstream& like, uint32_t connections) const;
   Upstream* choose_bulk(const Upstream& usual);
   template <class Kind, class... Terms>
   Kind& make(Terms&&... terms);

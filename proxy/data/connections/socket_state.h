@@ -11,6 +11,10 @@ namespace azimuth {
 
 class ReplicationFirst;
 
+// Whether the relay takes a stream's replies out of Redis for a switchover
+// (recovery/wind_down.cpp).
+enum class ReadAhead : uint8_t { kNone, kOffered, kAsked, kDone };
+
 struct SocketState {
   // --- the Redis at the other end
   bool may_load = true;  // no command has touched data yet, so Redis may be loading
@@ -27,6 +31,7 @@ struct SocketState {
   bool inherited_noted = false;      // it has been sent kInheritsAsyncNote, which still stands
   bool reported_quiet = false;       // it hands over, and knows that nothing more is sent
   bool wind_down_offered = false;    // it hands over, and would let a reply finish afterwards
+  ReadAhead read_ahead = ReadAhead::kNone;
 
   // --- a change of primary
   bool waits_for_lease = false;  // see Upstream::on_lapse()

@@ -281,17 +281,20 @@ void Upstream::settle_quorum(QuorumHold::Verdict verdict) {
 }
 
 // Keeps the withheld replies within their limit: stops reading before they reach it, and passes
-// them on as soon as a quorum has their data. A hand-over lets no connection ask for the offset.
+// them on as soon as a quorum has their data. A hand-over lets no connection ask for the offset,
+// but a connection that reads ahead outlasts the hand-over, and its relay waits for the quorum.
 void Upstream::release_early() {
   using Early = QuorumWaiter::Early;
   const bool arriving = intake_.fate() == Fate::kWithhold;
   const size_t bytes = quorum_.bytes() + (arriving ? intake_.kept_bytes() : 0);
   const Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
-  if (quorum_.awaited() || hand_over_.held() || !quorum_.is_crowded(bytes, client)) {
+  const bool confirmed = socket_.read_ahead == ReadAhead::kDone;
+  const bool may_ask = !quorum_.awaited() && (!hand_over_.held() || reads_ahead());
+  if (!confirmed && !(may_ask && quorum_.is_crowded(bytes, client))) {
     quorum_.end_early();
     return io_.await_voters(false);
   }
-  const Early step = quorum_.confirm_early(*this);
+  const Early step = confirmed ? Early::kRelease : quorum_.confirm_early(*this);
   if (step != Early::kRelease || !may_use_redis()) return io_.await_voters(step != Early::kReadOn);
   restart_quorum_wait();  // the voters keep up
   release_withheld(true);

@@ -187,12 +187,14 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
   void break_off(bool fences);
   // The hand-over need not wait for this connection.
   bool quiet() {
-    return !ready() || !hand_over_.held() || winds_down() ||
+    return !ready() || !hand_over_.held() || (winds_down() && !awaits_read_ahead()) ||
            hand_over_.quiet(quorum_, unfinished().request);
   }
   // The socket or stream stays at its server, primary or not, and ends with the reply that it is
-  // delivering. The connection must not be given retarget() meanwhile.
+  // delivering, or with the last one that its relay reads ahead.
   bool winds_down() const { return socket_.winds_down; }
+  // Takes the place of retarget() meanwhile.
+  void check_former_primary();
   // The request for whose sake a hand-over should rather be given up, if there is one.
   OpenWork open_work();
 
@@ -425,6 +427,7 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
   bool waits_for_sender();
   const Entry* awaited_request();
   void tend_shared(uint64_t now_ms);
+  void tend_slow_reader(uint64_t now_ms);
   void discount_far_hold();
   bool awaits_busy_primary(uint64_t now_ms) const;
   void outwait_primary(uint64_t now_ms);
@@ -437,10 +440,18 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
   void drop_abandoned();
 
   // --- wind_down.cpp
-  static constexpr std::string_view kWoundDown = "a switchover has left it to finish one reply";
+  static constexpr std::string_view kWoundDown = "a switchover has left it to finish its replies";
+  bool reads_ahead() const { return socket_.read_ahead >= ReadAhead::kAsked; }
+  bool awaits_read_ahead() const { return socket_.read_ahead == ReadAhead::kAsked; }
+  void try_wind_down();
+  bool may_end_early();
   bool may_wind_down();
   void wind_down();
   void leave_to_front_client();
+  void ask_read_ahead();
+  void on_read_ahead_done();
+  // Ends a connection that winds down, if it has delivered what it stays for.
+  void end_if_wound_down();
   void tend_wind_down(uint64_t now_ms);
 
   // Since when reads wait here although the connector fails fast; 0: none do.

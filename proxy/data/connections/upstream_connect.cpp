@@ -68,6 +68,7 @@ void Upstream::dial_far(const SocketAddress& address, const std::string& node, S
                         uint64_t epoch) {
   start_deadline();
   io_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, traits_.essential));
+  if (is_bulk() && kind == StreamKind::kCommands) io_.stream()->note(kBulkNote);
 }
 
 void Upstream::schedule_connect() {
@@ -126,7 +127,7 @@ bool Upstream::opens_soon() const {
 
 // A failed connection is kept for a while, because the pool dials no other as long as it exists.
 void Upstream::tend_bulk() {
-  if (ready() && !traits_.at_replica && !backend_.pool().keeps_bulk()) return retire();
+  if (ready() && !traits_.at_replica && !backend_.pool().keeps_bulk(*this)) return retire();
   if (!queue_.empty() || opens_soon()) return;
   if (!waiting_.empty()) resume_waiting();
   if (connector_.idle() && worker_.now_ms() - bulk_since_ms_ > kSurplusIdleMsMax) close();
@@ -160,6 +161,10 @@ void Upstream::on_stream_note(std::string_view payload) {
   if (payload == kSuccessorNote && !backend_.holding()) release();  // the switchover is given up
   if (payload == kSwitchoverNote) backend_.succession().on_far_hold();
   if (payload == kMayWindDownNote) socket_.wind_down_offered = true;
+  if (payload == kMayReadAheadNote && !reads_ahead()) socket_.read_ahead = ReadAhead::kOffered;
+  if (payload == kHasReadNote && awaits_read_ahead()) return on_read_ahead_done();
+  if (payload == kFewConnectionsNote && is_bulk())
+    return ready() ? retire() : lost("the primary's redis has few connections left", true);
   if (payload.starts_with(kStoppedNote))
     socket_.stopped_at = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
   if (payload == kLeaseBackNote && first_abandoned(socket_.stopped_at) != queue_.size()) {
@@ -344,6 +349,7 @@ void Upstream::hold() {
 void Upstream::release() {
   if (!hand_over_.held() || socket_.awaits_end || winds_down()) return;
   socket_.wind_down_offered = false;
+  socket_.read_ahead = ReadAhead::kNone;
   // The time for a quorum begins only now if the hold has kept the question back.
   const auto [index, place] = quorum_.last_question();
   if (index != queue_.size() && place >= queue_.fence() && !quorum_.awaited())
@@ -361,8 +367,9 @@ void Upstream::on_stream_hold() {
 // Works towards quiet(), and tells a far node how that stands. It may end the connection.
 void Upstream::tend_hold() {
   // Most replies end within moments, which saves repeating the reads behind them.
-  if (hand_over_.held_for_ms(worker_.now_ms()) >= kStragglersMsMax && may_wind_down()) wind_down();
-  if (winds_down() || closed()) return;
+  if (hand_over_.held_for_ms(worker_.now_ms()) >= kStragglersMsMax) try_wind_down();
+  if (reads_ahead()) end_if_wound_down();
+  if (closed() || !hand_over_.held() || (winds_down() && !awaits_read_ahead())) return;
   if (hand_over_.still_for_ms(worker_.now_ms()) >= kStragglersMsMax && waits_for_sender())
     hand_over_.stop();
   if (quiet()) return io_.stream() != nullptr ? leave_far_node() : void();
@@ -445,6 +452,7 @@ void Upstream::on_lease_back() {
 
 void Upstream::on_primary_leaves() {
   if (socket_.waits_for_lease) return;
+  if (reads_ahead()) return positions_.report_unplaced(hand_over_.stopped_sending());
   // Messages that wait for a stamp would be dropped with the connection.
   if (positions_.stamps().wanted_for_messages() && !positions_.release(true)) return;
   if (!traits_.at_replica) positions_.on_primary_leaves(may_stay(), hand_over_.stopped_sending());
@@ -494,6 +502,10 @@ void Upstream::tend_shared(uint64_t now_ms) {
   const bool watches_user = (role() == Role::kReads || identity_->lone) && identity_->logged_in &&
                             identity_->reads_at_replica();
   if ((is_bulk() || !watches_user) && long_unused()) return close();
+  tend_slow_reader(now_ms);
+}
+
+void Upstream::tend_slow_reader(uint64_t now_ms) {
   if (stuck_since_ms_ != 0 && paused()) check_front_reads();  // other clients may have made room
   // The clock is not reset: if the next client at the front is slow too, it is cut at once.
   const bool overdue = stuck_since_ms_ != 0 && now_ms - stuck_since_ms_ > kHeldUpMsMax;
@@ -531,9 +543,10 @@ void Upstream::outwait_primary(uint64_t now_ms) {
 }
 
 void Upstream::on_tick(uint64_t now_ms) {
-  if (winds_down()) return tend_wind_down(now_ms);
-  if (now_ms >= socket_.ends_at_ms) lost("writes were abandoned", true);
+  if (now_ms >= socket_.ends_at_ms && (reads_ahead() || !winds_down()))
+    lost("writes were abandoned", true);
   if (closed()) return;
+  if (winds_down()) return tend_wind_down(now_ms);
   if (traits_.shares_primary()) tend_shared(now_ms);
   if (io_.awaits_lease() && backend_.leads()) {
     io_.await_lease(false);

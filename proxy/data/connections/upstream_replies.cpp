@@ -119,6 +119,9 @@ void Upstream::receive(const BlockRef& block, std::string_view bytes) {
 }
 
 const char* Upstream::consume_next(const BlockRef& block, const char* p, const char* end) {
+  // The answer to the relay's QUIT follows the last reply, and belongs to no request (I7).
+  if (reads_ahead()) [[unlikely]]
+    return hand_over_.is_owed_reply(false) ? consume_frame(block, p, end, false) : end;
   const char* const run_end = consume_run(block, p, end);
   return run_end != p ? run_end : consume_frame(block, p, end, false);
 }
@@ -255,7 +258,7 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   const bool error = intake_.type() == '-';
   // A blocking command's error reveals no data, and so needs no replication offset.
   const bool unblocked = entry.topic == Topic::kBlocking && error;
-  if (!entry.injected && !unblocked && !winds_down())
+  if (!entry.injected && !unblocked && (reads_ahead() || !winds_down()))
     positions_.tags().on_reply(entry.changes_data() && !error);
   switch (intake_.fate()) {
     case Fate::kPass:
@@ -354,7 +357,7 @@ void Upstream::finish_reply() {
     entry.injected ? take_answer(entry, text) : offer({entry, std::move(text), std::move(request)});
   }
   after_replies();
-  if (winds_down()) return lost(kWoundDown, true);
+  if (winds_down()) return end_if_wound_down();
   // The server has become a replica. Disconnect only after the writes in flight have got their
   // -READONLY, or their outcome would be unknown.
   if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {
@@ -436,7 +439,7 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   if (ReplyReader(text).next(sha) && !sha.is_error()) {
     // Allow another load later, because SCRIPT FLUSH may remove the script again.
     loaded_scripts_.erase(std::string(sha.text));
-    return backend_.scripts().confirm(sha.text);
+    return winds_down() ? void() : backend_.scripts().confirm(sha.text);
   }
   // Errors other than -NOPERM, such as -LOADING or -BUSY, may be temporary. So forget which scripts
   // were sent, and a later EVALSHA triggers SCRIPT LOAD again.

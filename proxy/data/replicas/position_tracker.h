@@ -38,6 +38,8 @@ class PositionTracker final : private StampListener {
   // unknown. That is skipped if `may_stay` is true, because the connection then stays at the former
   // primary and can still get the offsets. For `held_back`, see PositionTags::unplaced().
   void on_primary_leaves(bool may_stay, bool held_back);
+  // Tells Floors of those clients even so.
+  void report_unplaced(bool held_back);
   void on_primary_stays() { left_behind_ = false; }
   // Call when the connection is lost, before the queue is emptied.
   void drop_tags(bool held_back);
@@ -80,7 +82,6 @@ class PositionTracker final : private StampListener {
   // or a managed service. An assumption is needed, because nodes of release 0.4.0 do not report
   // that a switchover was completed.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
-  void report_unplaced(bool held_back);
   void begin_stamps();
   void raise_node_floor(std::string_view stamp);
   // Whether `stamp` has the expected replication id. One address of a managed service may lead to
