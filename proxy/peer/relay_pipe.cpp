@@ -57,7 +57,10 @@ void Pipe::pause_when_full() {
 void Pipe::flush() {
   if (finished_ || connecting_ || asking_ || want_write_ || broken_) return;
   if (is_stopped()) return update_poll();
-  if (stream_ != nullptr && yields()) return queue_.settle();
+  if (stream_ != nullptr && yields()) {
+    queue_.settle();
+    return update_poll();
+  }
   while (!queue_.empty() || socket_->backlog() != 0) {
     iovec pieces[kIovecsMax];
     const int count = queue_.fill(pieces, kIovecsMax);

@@ -25,8 +25,8 @@ LAG_BYTES_MAX = 3_000_000
 
 
 @contextlib.contextmanager
-def slow_to_compress(stage: Stage, workers: int = 1, unix: bool = True) -> Iterator[Cluster]:
-    with Cluster(stage, workers=workers, unix=unix, start=False) as cluster:
+def slow_to_compress(stage: Stage, workers: int = 1, unix: bool = True, text: str = "") -> Iterator[Cluster]:
+    with Cluster(stage, workers=workers, unix=unix, text=text, start=False) as cluster:
         for node in cluster.nodes:
             node.peer_text = 'compression = "on"\ncompression_level_max = 9\n'
             node.start()
@@ -112,6 +112,15 @@ def large_values_are_too_with_several_workers(stage: Stage) -> None:
 def pipelines_from_another_node_are_too(stage: Stage) -> None:
     with slow_to_compress(stage) as cluster:
         stays_replicated(cluster, False, 1000)
+
+
+@only_azimuth
+def with_delays_turned_off_the_load_runs_ahead(stage: Stage) -> None:
+    with slow_to_compress(stage, text="[back_pressure]\ndelay_ms_max = 0") as cluster:
+        primary = cluster.wait_whole()
+        load = Load(1000)
+        with load.at(primary):
+            assert usual_lag_bytes(load, [node for node in cluster.nodes if node is not primary]) > LAG_BYTES_MAX
 
 
 @only_azimuth

@@ -273,10 +273,9 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
   bool yields_to_tunnels(size_t unsent_bytes = 0) {
     if (socket_.first == nullptr) return false;
     on_writes(*socket_.first, unsent_bytes);
-    if (!waits_for_tunnels()) return false;
-    io_.await_tunnels(true);
-    return true;
+    return writes_in_bulk() && begins_wait_for_tunnels();
   }
+  bool begins_wait_for_tunnels();
   void on_tunnels_drained() final;
 
   // --- upstream_replies.cpp

@@ -66,6 +66,13 @@ bool Upstream::announce_async() {
   return true;
 }
 
+bool Upstream::begins_wait_for_tunnels() {
+  const auto writes = [this](const Entry& entry, uint64_t) { return is_async_write(entry); };
+  if (queue_.find(writes).index == queue_.size() || !waits_for_tunnels()) return false;
+  io_.await_tunnels(true);
+  return true;
+}
+
 void Upstream::on_tunnels_drained() {
   if (socket_.first == nullptr) return;  // the socket that waited is gone
   io_.await_tunnels(false);
