@@ -20,7 +20,7 @@ Peers::Peers(Worker& worker) : worker_(worker) {
   if (worker.settings().redis) {
     relays_.emplace(worker.loop(), metrics_, process.lease, backend.redis_address());
     relays_->set_on_copy([&](const CopyNews& news) { process.on_copy(worker.index(), news); });
-    relays_->set_on_read([this] { pause_batches(); });
+    relays_->set_batch_hooks([this] { before_read(); }, [this] { return hold_batches(); });
     relays_->set_askers([this](const SocketAddress& redis) {
       return asker(redis, worker_.settings().redis->address);
     });
@@ -164,13 +164,32 @@ void Peers::allow_batches(bool allowed) {
   if (tunnel_) tunnel_->set_batch(allowed ? &worker_.process().tunnel_batch : nullptr);
 }
 
-void Peers::pause_batches(uint64_t pause_ms) {
+// Frequent reads pause the batches, so that they need not wait for Redis to apply one.
+void Peers::before_read() {
+  constexpr uint64_t kFrequentMs = 5;
   Process& process = worker_.process();
   // Only the tunnel's worker can encrypt a batch, so another worker's read would overtake it.
-  if (process.tls.tunnel && !tunnel_) pause_ms = kLongBatchPauseMs;
-  const TunnelBatch::Paused paused = process.tunnel_batch.pause(worker_.now_ms() + pause_ms);
-  if (paused.wakes_tap) process.end_tap_batch();
-  if (!paused.wakes_tunnel) return;
+  if (process.tls.tunnel && !tunnel_) return pause_batches();
+  const uint64_t now_ms = worker_.now_ms();
+  const bool frequent = now_ms - std::exchange(read_ms_, now_ms) < kFrequentMs;
+  wake(frequent ? process.tunnel_batch.pause(now_ms + kFrequentMs) : process.tunnel_batch.send());
+}
+
+void Peers::pause_batches() {
+  constexpr uint64_t kPauseMs = 2000;
+  wake(worker_.process().tunnel_batch.pause(worker_.now_ms() + kPauseMs));
+}
+
+TunnelBatch::Hold Peers::hold_batches() {
+  TunnelBatch::Hold hold;
+  wake(worker_.process().tunnel_batch.pause(hold));
+  return hold;
+}
+
+void Peers::wake(TunnelBatch::Wakes wakes) {
+  Process& process = worker_.process();
+  if (wakes.tap) process.end_tap_batch();
+  if (!wakes.tunnel) return;
   if (tunnel_) return tunnel_->write_batch();
   process.workers[0]->post([](Worker& first) {
     if (first.peers().tunnel()) first.peers().tunnel()->write_batch();

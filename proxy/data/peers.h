@@ -54,15 +54,21 @@ class Peers {
   void pass_on_floor(Position floor);
   // Whether the current tunnel, and any that replaces it, may gather writes in batches.
   void allow_batches(bool allowed);
-  // Call before a read at the local replica. Passes the gathered writes to Redis. For the next
-  // `pause_ms`, Redis and Process::applied follow each write at once.
-  void pause_batches(uint64_t pause_ms = kBatchPauseMs);
+  // Call before a read at the local replica. Passes the gathered writes to Redis, and pauses the
+  // batches while reads come often.
+  void before_read();
+  // Both make the local replica and Process::applied follow each write at once: for two seconds, or
+  // while the result exists.
+  void pause_batches();
+  TunnelBatch::Hold hold_batches();
   void on_tick();
   void close();
 
  private:
   std::shared_ptr<PositionAsker> asker(const SocketAddress& address, const Endpoint& endpoint,
                                        std::string_view question);
+  void wake(TunnelBatch::Wakes wakes);
+
   Worker& worker_;
   LinkMetrics metrics_;
   Tokens tokens_;
@@ -73,6 +79,7 @@ class Peers {
   CommandPipes command_pipes_;
   uint64_t prepared_ms_ = 0;
   bool batches_allowed_ = false;
+  uint64_t read_ms_ = 0;  // of the last before_read()
 };
 
 }  // namespace azimuth

@@ -39,6 +39,7 @@ namespace azimuth {
 class Worker;
 
 struct Process {
+  TunnelBatch tunnel_batch;  // comes first, because the workers' holds refer to it
   std::vector<std::unique_ptr<Worker>> workers;
   std::vector<std::unique_ptr<IoRing>> rings;  // one per worker; empty if epoll is used
   std::atomic<uint64_t> next_client_id{1};
@@ -56,7 +57,6 @@ struct Process {
   MemoryBoard memory;
   Lease lease;
   Applied applied;
-  TunnelBatch tunnel_batch;
   // Counts the local Redis's connections to its replication tunnel. Only a new connection can bring
   // a full resync.
   std::atomic<uint64_t> syncs_begun{0};

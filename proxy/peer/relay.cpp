@@ -59,6 +59,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
+    if (epoch == owner_.fed_epoch_) batch_hold_ = owner_.hooks_.hold_batches();
     sync_ = std::make_unique<RelaySync>(++owner_.last_relay_, node, epoch == owner_.fed_epoch_,
                                         owner_.hooks_.on_copy);
   }
@@ -208,7 +209,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     used_ms_ = uv_now(owner_.loop_);
     // The opener is alive and is now owed a reply, even if its `busy` is delayed on a long line.
     if (shared && owner_.lead_.holding && !work_) work_ = OpenWork{};
-    if (kind == StreamKind::kReads) owner_.hooks_.on_read();
+    if (kind == StreamKind::kReads) owner_.hooks_.before_read();
     if (!sync_) {
       queue(block, bytes);
       if (brings_async()) on_writes(owner_.first_.gate, queued_bytes());
@@ -467,7 +468,6 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     if (!sync_) return;
     sync_->on_primary(uv_now(owner_.loop_), bytes);
     tell_priority();
-    if (sync_ && epoch == owner_.fed_epoch_) owner_.hooks_.on_read();
   }
   void on_passed(std::string_view bytes) override {
     if (asker_ && frames_.feed(bytes)) asker_->ask(*this, frames_.count());
@@ -536,6 +536,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
   // Of a tunnel.
   std::unique_ptr<RelaySync> sync_;
   AckFilter acks_;
+  TunnelBatch::Hold batch_hold_;
   ReplicationFirst::Tunnel first_;
 };
 

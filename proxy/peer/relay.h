@@ -51,6 +51,7 @@
 #include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/relay_sync.h"
 #include "proxy/peer/replication_first.h"
+#include "proxy/peer/tunnel_batch.h"
 
 namespace azimuth {
 
@@ -189,9 +190,12 @@ class Relays final : public StreamHost {
   void refuse(StreamKind kind, std::uint64_t epoch);
   // While set, the lease counts as missing: Redis may still be fenced, or have another history.
   void set_lapsed(bool lapsed) { lead_.lapsed = lapsed; }
-  // `on_read` is called before another node's reads go to the local replica, and when that replica
-  // passes writes on to another.
-  void set_on_read(std::function<void()> on_read) { hooks_.on_read = std::move(on_read); }
+  // `before_read` is called before another node's reads go to the local replica. A tunnel that this
+  // replica feeds keeps the result of `hold`, so that it gets each write at once.
+  void set_batch_hooks(std::function<void()> before_read, std::function<TunnelBatch::Hold()> hold) {
+    hooks_.before_read = std::move(before_read);
+    hooks_.hold_batches = std::move(hold);
+  }
   // At most so many, tunnels apart.
   void set_most(std::size_t relays) { most_ = relays; }
   // The machine of the local Redis is gone without a word: as if that had closed them all.
@@ -239,7 +243,8 @@ class Relays final : public StreamHost {
     FindAsker find_asker;
     AnswerNote answer_proofs;
     Spare spare;
-    std::function<void()> on_read = [] {};
+    std::function<void()> before_read = [] {};
+    std::function<TunnelBatch::Hold()> hold_batches = [] { return TunnelBatch::Hold(); };
   } hooks_;
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;

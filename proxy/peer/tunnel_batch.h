@@ -1,27 +1,23 @@
 // The writes that the tunnel (tunnel.h) gathers for the local replica, so that Redis wakes once for
-// all of them. The tap reads in batches too (proxy/group/redis/tap.h). A read at the replica pauses
-// both: its worker first sends the gathered writes to Redis, whichever worker owns the tunnel.
+// all of them. Any worker can send them to Redis before a read, whichever worker owns the tunnel.
+// Readers can also pause these batches, together with the tap's (proxy/group/redis/tap.h).
 //
-// Invariants: each byte leaves once and in order, through pause() or take(). No bytes gather during
-// a pause. The socket is not used after take(). Batches decide only when Redis and the tap get a
-// write, so no read depends on them for I4. Times are those of the event loops. Thread-safe.
+// Invariants: each byte leaves once and in order. No bytes gather during a pause. The socket is not
+// used after take(). Batches decide only when Redis and the tap get a write, so no read depends on
+// them for I4. Times are those of the event loops. Thread-safe.
 #pragma once
 
 #include <sys/socket.h>
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
 
 namespace azimuth {
-
-// How long a read pauses the batches. Reads that come more often than this never meet a batch.
-inline constexpr std::uint64_t kBatchPauseMs = 5;
-// The pause for a reader that would lose by meeting a batch, however rarely it reads.
-inline constexpr std::uint64_t kLongBatchPauseMs = 2000;
 
 class TunnelBatch {
  public:
@@ -33,7 +29,7 @@ class TunnelBatch {
   // adds nothing, during a pause. Call take() before any other use of `fd` for output or close().
   bool add(std::uint64_t now_ms, int fd, std::string_view bytes) {
     const std::lock_guard lock(mutex_);
-    if (now_ms < paused_until_ms_) return false;
+    if (is_paused(now_ms)) return false;
     fd_ = fd;
     bytes_ += bytes;
     return true;
@@ -45,36 +41,61 @@ class TunnelBatch {
   }
 
   // --- for the control thread
-  // Returns false during a pause. After true, the next pause has Paused::wakes_tap set.
+  // Returns false during a pause. After true, the next pause has Wakes::tap set.
   bool lets_tap_batch(std::uint64_t now_ms) {
-    if (now_ms < paused_until_ms_) return false;
+    if (is_paused(now_ms)) return false;
     const std::lock_guard lock(mutex_);
-    tap_batches_ = now_ms >= paused_until_ms_;
-    return tap_batches_;
+    if (is_paused(now_ms)) return false;
+    tap_batches_ = true;
+    return true;
   }
 
   // --- for readers
-  // What the caller of pause() still has to do.
-  struct Paused {
-    bool wakes_tunnel = false;  // bytes are left, which the tunnel must write
-    bool wakes_tap = false;     // the tap must end its batch
+  // What the caller still has to do.
+  struct [[nodiscard]] Wakes {
+    bool tunnel = false;  // bytes are left, which the tunnel must write
+    bool tap = false;     // the tap must end its batch
   };
-  // Sends the gathered bytes, and lets no more gather before `until_ms`.
-  [[nodiscard]] Paused pause(std::uint64_t until_ms) {
+  // Sends the gathered bytes.
+  Wakes send() {
+    const std::lock_guard lock(mutex_);
+    return {.tunnel = !send_all()};
+  }
+  // Sends the gathered bytes, and pauses the batches until `until_ms` at least.
+  Wakes pause(std::uint64_t until_ms) {
     if (until_ms <= paused_until_ms_) return {};
     const std::lock_guard lock(mutex_);
+    const bool sent = send_all();
+    // The pause begins after the send, so that no other read skips the lock and overtakes it.
+    if (until_ms > paused_until_ms_) paused_until_ms_ = until_ms;
+    return {!sent, std::exchange(tap_batches_, false)};
+  }
+  struct Release {
+    void operator()(TunnelBatch* batch) const { --batch->holds_; }
+  };
+  // A pause that lasts as long as this object. It must not outlive the TunnelBatch.
+  using Hold = std::unique_ptr<TunnelBatch, Release>;
+  // Sends the gathered bytes, and sets `hold`.
+  Wakes pause(Hold& hold) {
+    const std::lock_guard lock(mutex_);
+    ++holds_;
+    hold.reset(this);
+    return {!send_all(), std::exchange(tap_batches_, false)};
+  }
+
+ private:
+  bool is_paused(std::uint64_t now_ms) const { return now_ms < paused_until_ms_ || holds_ != 0; }
+  bool send_all() {
     if (!bytes_.empty() && fd_ != kNoSocket) {
       const ssize_t n = ::send(fd_, bytes_.data(), bytes_.size(), MSG_NOSIGNAL);
       if (n > 0) bytes_.erase(0, static_cast<std::size_t>(n));
     }
-    // This comes after send(), so that no other worker's read skips the lock and overtakes it.
-    if (until_ms > paused_until_ms_) paused_until_ms_ = until_ms;
-    return {!bytes_.empty(), std::exchange(tap_batches_, false)};
+    return bytes_.empty();
   }
 
- private:
-  std::mutex mutex_;  // guards all changes
+  std::mutex mutex_;  // guards all changes but the release of a Hold
   std::atomic<std::uint64_t> paused_until_ms_{0};
+  std::atomic<unsigned> holds_{0};
   std::string bytes_;
   int fd_ = kNoSocket;
   bool tap_batches_ = false;

@@ -28,7 +28,7 @@ void LeaseCheck::want_own() {
   if (now < wanted_at_ + milliseconds(kReadLeaseWantedFor.ms / 8) || !in_cluster()) return;
   wanted_at_ = now;
   // Each renewal takes effect only once the tap has seen its offset.
-  worker_.peers().pause_batches(kLongBatchPauseMs);
+  worker_.peers().pause_batches();
   worker_.process().want_read_lease();
 }
 

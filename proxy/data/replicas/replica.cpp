@@ -298,6 +298,8 @@ bool Replica::takes_back(Client& client) {
   const bool diverted = client.deferral.diverted();
   const bool likely =
       goes_to_replica(pick) || (pick.route.reason == Reason::kBehindFloor && !diverted);
+  // A diverted connection does not wait for the hint, so batches could keep it away for good.
+  if (diverted && !likely && next_door()) worker_.peers().pause_batches();
   if (diverted || !likely) client.deferral.divert(worker_.now_ms());
   return likely;
 }
@@ -370,9 +372,9 @@ void Replica::note_reader(const Client& client) {
   last_read_ms_ = worker_.now_ms();
   last_reader_ = client.identity;
   start_timer();
-  if (next_door()) {
+  if (next_door() && !client.waited) {
     const bool hurt = is_hurt_by_batches(client.session, worker_.settings().reads);
-    worker_.peers().pause_batches(hurt ? kLongBatchPauseMs : kBatchPauseMs);
+    hurt ? worker_.peers().pause_batches() : worker_.peers().before_read();
   }
   if (leases_.applies(client)) want_lease(client);
 }
@@ -516,6 +518,7 @@ void Replica::wait(Client& client, const Position& floor) {
   client.waited = true;
   client.awaited = floor.offset;  // shared floors may rise meanwhile, but not its goal
   waiters_.push_back({park(client, Wait::kReplica), floor, worker_.now_ms() + wait_ms, bound});
+  if (next_door()) waiters_.back().batch_hold = worker_.peers().hold_batches();
   watch(client, waiters_.back(), true);
 }
 
@@ -528,7 +531,6 @@ void Replica::watch(const Client& client, const Waiter& waiter, bool first) {
     if (!there(seat) || (waiter.seat != kNoSeat && seat != waiter.seat)) continue;
     ReplicaUpstream* const upstream = connection(client, seat);
     if (places_[seat].near) {
-      worker_.peers().pause_batches();
       worker_.process().applied.want(worker_.index(), waiter.floor.offset);
       // If the offset was applied just before want(), nobody else would wake this worker.
       if (applied(seat) >= waiter.floor.offset) worker_.wake();

@@ -42,6 +42,7 @@
 #include "proxy/data/clients/parking.h"
 #include "proxy/data/replicas/lease_check.h"
 #include "proxy/net/socket.h"
+#include "proxy/peer/tunnel_batch.h"
 #include "router/read_sample.h"
 #include "router/route.h"
 #include "router/topology.h"
@@ -202,6 +203,7 @@ class Replica {
     std::uint64_t until_ms;
     std::uint8_t seat;      // kNoSeat: any will do
     bool for_news = false;  // instead of for `floor`
+    TunnelBatch::Hold batch_hold = {};
   };
   std::vector<Waiter> waiters_;
   std::vector<ReplicaUpstream*> connections_;
