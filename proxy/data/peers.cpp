@@ -95,6 +95,7 @@ void Peers::apply_settings() {
   if (!relays_ || !settings.redis) return;
   relays_->set_tls(worker_.process().tls.target(worker_.backend().redis_endpoint()));
   relays_->set_login(settings.redis->username, settings.redis->password);
+  relays_->replication_first().set_on(settings.back_pressure.delay_ms_max != 0U);
   // Only the cluster's own value counts, since no other can be missed by a node.
   const auto durability = settings.from_cluster.find(kDurabilityKey);
   relays_->quorum_rule().in_force =
