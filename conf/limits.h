@@ -106,13 +106,18 @@ inline constexpr std::uint32_t kClientInflightMax = 8192;
 // Requests of one upstream connection whose reply is outstanding.
 inline constexpr std::size_t kUpstreamInflightMax = 65536;
 
-// A read is kept until its reply is there, so that it can be sent again on another connection; one
-// larger than this is not kept, and answers an error when its connection is lost.
-inline constexpr std::size_t kRetainedRequestBytesMax = 4 * kKiB;
-inline constexpr std::size_t kRetainedBytesMax = 4 * kMiB;  // of one connection's
-// The same towards a primary in another region, whose switchover refuses all that is under way.
-inline constexpr std::size_t kDistantRetainedRequestBytesMax = 1 * kMiB;
-inline constexpr std::size_t kDistantRetainedBytesMax = 16 * kMiB;
+// Requests are kept until they are answered, so that they can be sent again. The workers together
+// spend one part in so many of limits.buffered_bytes_max on that, and each at least the second
+// (proxy/redis/copy_budget.h).
+inline constexpr std::size_t kCopyBudgetShare = 8;
+inline constexpr std::size_t kCopyBudgetBytesMin = 8 * kMiB;
+
+// A transaction up to this size may share a connection with other clients.
+inline constexpr std::size_t kSharedTransactionBytesMax = 4 * kKiB;
+
+// Towards a primary in another region, a request up to this size is gathered instead of streamed.
+// Streamed requests go one at a time, which would cost a round trip each.
+inline constexpr std::size_t kDistantGatheredBytesMax = 1 * kMiB;
 
 // A request that must be seen whole, because its arguments change a session, may be this large.
 inline constexpr std::size_t kGatheredRequestBytesMax = 32 * kMiB;
@@ -480,8 +485,7 @@ static_assert(kStreamThresholdBytes <= kReceiveBlockBytes,
               "a request that does not stream fits in the receive block, whole");
 static_assert(kInlineBytesMax <= kReceiveBlockBytes,
               "a header line or inline command that Redis would take fits in the receive block");
-static_assert(kRetainedRequestBytesMax <= kStreamThresholdBytes,
-              "what streams has left and cannot be sent again");
+static_assert(kDistantGatheredBytesMax * 2 < kCopyBudgetBytesMin, "a gathered request can be kept");
 static_assert(kClientOutputLowBytes * 2 == kClientOutputHighBytes);
 static_assert(kUpstreamQueueLowBytes * 2 == kUpstreamQueueHighBytes);
 static_assert(kReceiveBlockBytes <= kClientOutputLowBytes,

@@ -36,12 +36,13 @@ inline size_t touched_bytes(size_t size, size_t capacity) {
 struct Block {
   uint32_t refs;
   uint32_t capacity;
+  uint32_t kept;  // bytes that copies of requests refer to (redis/copy_budget.h)
   char* data() { return reinterpret_cast<char*>(this + 1); }
 
   static Block* make(uint32_t capacity) {
     void* memory = std::malloc(sizeof(Block) + capacity);
     if (memory == nullptr) throw std::bad_alloc();
-    return new (memory) Block{0, capacity};
+    return new (memory) Block{0, capacity, 0};
   }
 };
 
@@ -69,6 +70,13 @@ class BlockRef {
  private:
   Block* block_ = nullptr;
 };
+
+// Returns a new block that holds exactly `bytes`, which must be fewer than 4 GiB.
+inline BlockRef copy_to_block(std::string_view bytes) {
+  BlockRef block(Block::make(static_cast<uint32_t>(bytes.size())));
+  bytes.copy(block->data(), bytes.size());
+  return block;
+}
 
 // Bytes waiting to be written to a socket, in order.
 class OutQueue {
@@ -271,6 +279,7 @@ class Ring {
     return slot;
   }
   void pop() { ++head_; }
+  void pop_back() { --tail_; }
   void clear() { head_ = tail_ = 0; }
   // Shrinks the array to its initial size, if the ring is empty.
   void shrink() {
@@ -303,8 +312,7 @@ class ByteRing {
   void pop(size_t n) {
     head_ += n;
     if (head_ == bytes_.size()) {
-      bytes_.clear();
-      head_ = 0;
+      clear();
     } else if (head_ > 256 * 1024 && head_ > size() / 2) {
       // Compact only after much has been consumed, so the amortized cost is two moves per byte.
       bytes_.erase(bytes_.begin(), bytes_.begin() + static_cast<ptrdiff_t>(head_));
@@ -317,9 +325,12 @@ class ByteRing {
   void clear() {
     bytes_.clear();
     head_ = 0;
+    if (bytes_.capacity() > kIdleBytesMax) bytes_.shrink_to_fit();
   }
 
  private:
+  static constexpr size_t kIdleBytesMax = 4 * kMiB;
+
   std::vector<char> bytes_;
   size_t head_ = 0;
 };

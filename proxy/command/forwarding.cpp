@@ -9,6 +9,8 @@ namespace azimuth {
 namespace {
 
 constexpr uint8_t kMixedCredit = 64;
+// The largest PING or the like that goes to a replica, where it is kept whatever the budget says.
+constexpr size_t kNearRequestBytesMax = 4 * kKiB;
 
 bool in_order_or_wait(Client& client, const Upstream* upstream) {
   return client.owed.allows(upstream) || drained_or_wait(client);
@@ -84,7 +86,7 @@ bool may_follow(const Upstream& current, Role role) {
   if (reads && row->place != Place::kAnywhere && backend.clustered()) [[unlikely]] {
     // If an earlier request is in flight to the primary, this read goes to the primary too.
     const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
-    const bool small = size <= kRetainedRequestBytesMax;
+    const bool small = size <= kNearRequestBytesMax;
     Upstream* const near =
         follows || !small ? nullptr : ReplicaLoginUpstream::find(backend, client, *row);
     if (near != nullptr) return in_order_or_wait(client, near) ? near : nullptr;
@@ -366,6 +368,9 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   const bool paced = backend.pace().on();
   const bool clustered = backend.clustered();
   const char* const begin = p;
+  // Requests that end beyond this point are not kept.
+  const char* const kept_end =
+      p + std::min(static_cast<size_t>(end - p), worker.copy_budget().room(client.self.index));
   uint32_t requests = 0;
   bool writes = false;
   uint32_t primary_only = 0;
@@ -383,7 +388,8 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     const bool reads = backend.plain_role(*row) == Role::kReads;
     if (!reads && traits.reads_only()) break;
     const bool anywhere = row->place == Place::kAnywhere;
-    if (at_replica && (!anywhere || !upstream.can_retain(frame.size))) break;
+    const bool fits = p + frame.size <= kept_end;
+    if (at_replica && (!anywhere || !fits)) break;
     if (!anywhere && worker.audit().concerns(row->id)) break;
     if (paced && is_slowed(row)) {
       if (client.paced_bytes < frame.size) break;
@@ -402,7 +408,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     entry.write = write;
     entry.anywhere = replica_may_answer(worker, *row, frame);
     entry.strong = strong && !write;
-    upstream.add_to_run(entry, clustered);
+    upstream.add_to_run(entry, clustered, fits);
     worker.metrics().count_command(row->id, traits.route);
     ++requests;
     p += frame.size;

@@ -24,9 +24,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   Backend& backend = worker.backend();
   // With shards, the whole request is kept, because a redirect requires sending it again.
   if (worker.shards() != nullptr) return StreamDecision::kGather;
-  if (backend.distant() && needed <= kDistantRetainedRequestBytesMax) {
-    return StreamDecision::kGather;  // a switchover may require sending the request again
-  }
+  if (backend.distant() && needed <= kDistantGatheredBytesMax) return StreamDecision::kGather;
   // The command's name has not arrived yet.
   if (beginning.stored == 0) return StreamDecision::kGather;
   const Args args(beginning.args.data(), beginning.stored);
@@ -76,8 +74,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
     lose_name(client);
     client.dedicated->distrust();
   }
-  Entry entry = entry_for(client, row);
-  entry.repeatable = false;
+  const Entry entry = entry_for(client, row);
   if (entry.is_evalsha() && args.size() > 1) note_script_use(worker, args[1]);
   if (entry.runs_evalsha()) client.dedicated->load_lost_script(encode_request(args));
   worker.record_command(row, CommandRoute::kDedicated);

@@ -89,7 +89,7 @@ std::optional<Step> share_transaction(Worker& worker, Client& client, const Requ
   if (!may_share_transactions(backend, client)) return std::nullopt;
   if (Load::needs_own_connection(client.unread)) return std::nullopt;
   const std::optional<TransactionBody> body = find_plain_body(
-      worker, multi.behind.substr(0, kRetainedRequestBytesMax - multi.bytes.size()));
+      worker, multi.behind.substr(0, kSharedTransactionBytesMax - multi.bytes.size()));
   if (!body || begins_with_wait(multi.behind.substr(body->size))) return std::nullopt;
   if (body->reads_much && !avoids_writes(backend, client, *body)) return std::nullopt;
 
@@ -99,7 +99,7 @@ std::optional<Step> share_transaction(Worker& worker, Client& client, const Requ
   Upstream* const upstream =
       primary_or_wait(worker, client, multi, body->repeatable ? Role::kReads : Role::kWrites);
   if (upstream == nullptr) return Step::kWait;
-  if (!upstream->can_retain(bytes.size())) return std::nullopt;
+  if (!worker.can_keep(client.self, bytes.size())) return std::nullopt;
 
   worker.record_command(&row, upstream->traits().route);
   walk_requests(multi.behind.substr(0, body->size),

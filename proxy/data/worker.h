@@ -34,6 +34,7 @@
 #include "proxy/data/shard_path.h"
 #include "proxy/net/acceptor.h"
 #include "proxy/net/splice.h"
+#include "proxy/redis/copy_budget.h"
 #include "router/extra_commands.h"
 
 namespace azimuth {
@@ -106,6 +107,11 @@ class Worker {
   uint64_t random() { return random_(); }
   ReceiveBuffer& receive_buffer() { return receive_buffer_; }
   SplicePipe& splice() { return splice_; }
+  CopyBudget& copy_budget() { return copy_budget_; }
+  // Whether a copy can be kept of so many further bytes of the client's requests.
+  bool can_keep(ClientRef client, size_t bytes) const {
+    return bytes <= copy_budget_.room(client.index);
+  }
   WorkerMetrics& metrics() { return metrics_; }
   // `row` is null for an unknown command.
   void record_command(const CommandRow* row, CommandRoute route) {
@@ -143,6 +149,7 @@ class Worker {
   std::mt19937_64 random_{std::random_device{}()};
   ReceiveBuffer receive_buffer_;
   SplicePipe splice_;
+  CopyBudget copy_budget_;
 
   EventLoop loop_{this};  // before the parts that use it, so that it ends after them
   Timer tick_{&loop_, [this] { on_tick(); }};

@@ -283,7 +283,7 @@ const char* RespFront::continue_stream(Client& client, const BlockRef& block, co
   upstream.send_more(block, {p, fed.consumed});
   // Redis gets the same malformed bytes, answers with its error, and closes.
   if (fed.status == FrameStatus::kError) client.close_after_flush = true;
-  if (fed.status != FrameStatus::kNeedMore) end_stream(client);
+  if (fed.status != FrameStatus::kNeedMore) end_stream(client, fed.status != FrameStatus::kError);
   upstream.flush();
   if (client.stream && client.dedicated != nullptr) room_or_wait(client, upstream);
   return p + fed.consumed;
@@ -308,14 +308,15 @@ bool RespFront::splice_stream(Client& client) {
   worker_.clients().note_received(client, taken);
   stream.heard_ms = worker_.now_ms();
   client.bulky = client.bulky || left >= SplicePipe::kBulkyBytes;
-  if (stream.cursor.skip_body(taken)) end_stream(client);
+  if (stream.cursor.skip_body(taken)) end_stream(client, true);
   upstream.flush();
   return true;
 }
 
-void RespFront::end_stream(Client& client) {
+void RespFront::end_stream(Client& client, bool well_formed) {
   client.stream.reset();
-  client.dedicated->end_stream();
+  client.dedicated->end_stream(well_formed);
+  if (worker_.backend().refusals().holds(client.self)) park(client, Wait::kDrain);
   if (worker_.draining()) client.close_after_flush = true;
   if (!client.owed.any()) on_drained(worker_, client);
 }

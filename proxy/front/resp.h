@@ -50,7 +50,7 @@ class RespFront final : public Front {
   const char* continue_stream(Client& client, const BlockRef& block, const char* p,
                               const char* end);
   bool splice_stream(Client& client);
-  void end_stream(Client& client);
+  void end_stream(Client& client, bool well_formed);
 
   Worker& worker_;
   RequestFrame frame_;  // The frame of the request that is being dispatched.

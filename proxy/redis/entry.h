@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/redis/copy_budget.h"
 #include "router/command_table.h"
 #include "router/route.h"
 #include "session/request_framer.h"
@@ -21,6 +22,8 @@ namespace azimuth {
 
 // Names a client and may outlive it: a stale reference resolves to null.
 struct ClientRef {
+  static constexpr uint32_t kNobody = UINT32_MAX;  // a generation that no client has
+
   uint32_t index = UINT32_MAX;
   uint32_t generation = 0;
 
@@ -176,6 +179,8 @@ struct Entry {
     size = 0;
     plain = retained = false;
   }
+  // Makes the reply go to nobody. The request's copy still counts for the client's index.
+  void disown() { client.generation = ClientRef::kNobody; }
   // Turns an EXEC into the entry of the kDiscardRequest that is sent instead.
   void abort_exec(Topic why) {
     kind = EntryKind::kCollect;
@@ -189,6 +194,7 @@ struct Reply {
   Entry entry;
   std::string text;     // empty if the entry is answered()
   std::string request;  // empty unless the request may have to be sent again
+  CopyCharge charge = {};
 };
 
 // Returns the arguments of a complete RESP request, as views into `request`.

@@ -9,39 +9,66 @@ Entry& RequestQueue::push(const Entry& entry, const BlockRef& block, std::string
   Entry& queued = entries_.push(entry);
   queued.size = bytes.size();
   queued.retained = keep;
-  if (keep) copies_.push(bytes);
+  if (keep && !RequestCopies::is_small(queued)) {
+    // A command may block for days, and should not hold a receive block for that long.
+    keep_run(entries_.size() - 1, entry.topic == Topic::kBlocking ? BlockRef() : block, bytes);
+    return queued;
+  }
+  if (keep) copies_.push_small(entry.client, bytes);
   append(block, bytes);
   return queued;
 }
 
-// Retains copies of the requests that push_of_run() has queued. Adjacent requests that are
-// `retained` are copied together, with a single push.
 void RequestQueue::end_run(const BlockRef& block, std::string_view bytes) {
-  size_t at = 0, from = 0;
   size_t index = entries_.size();
   for (size_t size = 0; size < bytes.size();) size += entries_[--index].size;
-  for (; index < entries_.size(); ++index) {
-    const Entry& entry = entries_[index];
-    if (!entry.retained) {
-      if (at != from) copies_.push(bytes.substr(from, at - from));
+  keep_run(index, block, bytes);
+}
+
+// Queues the `bytes` of the entries from `first` on, and makes the copies of those that are
+// `retained`. Adjacent small requests are copied together.
+void RequestQueue::keep_run(size_t first, const BlockRef& block, std::string_view bytes) {
+  const ClientRef client = entries_.back().client;
+  if (!block) [[unlikely]] {
+    for (size_t i = first; i < entries_.size(); ++i) {
+      if (!entries_[i].retained || RequestCopies::is_small(entries_[i])) continue;
+      const BlockRef own = copy_to_block(bytes);  // serves both for sending and for the copies
+      return keep_run(first, own, {own->data(), bytes.size()});
+    }
+  }
+  size_t at = 0, from = 0;
+  for (size_t i = first; at < bytes.size(); ++i) {
+    const Entry& entry = entries_[i];
+    if (!entry.retained || !RequestCopies::is_small(entry)) {
+      if (at != from) copies_.push_small(client, bytes.substr(from, at - from));
+      if (entry.retained) copies_.push(entry, block, bytes.substr(at, entry.size));
       from = at + entry.size;
     }
     at += entry.size;
   }
-  if (at != from) copies_.push(bytes.substr(from, at - from));
-  run_size_ = 0;
+  if (at != from) copies_.push_small(client, bytes.substr(from, at - from));
   append(block, bytes);
 }
 
+void RequestQueue::drop_copy_of_last() {
+  if (empty() || !back().retained) return;
+  copies_.pop_back(back());
+  back().retained = false;
+}
+
 void RequestQueue::add_to_last(const BlockRef& block, std::string_view bytes, size_t sent) {
+  if (sent != 0 || !unfinished_) drop_copy_of_last();
+  if (!block && bytes.size() > RequestCopies::kSmallBytesMax && keeps_unfinished()) {
+    const BlockRef own = copy_to_block(bytes);  // serves both for sending and for the copy
+    return add_to_last(own, {own->data(), bytes.size()});
+  }
   end_ += sent;
   sent_ += sent;
   taken_ += sent;
   append(block, bytes);
   if (!entries_.empty()) {
     Entry& last = entries_.back();
-    if (last.retained) copies_.drop_back(last.size);
-    last.retained = false;
+    if (last.retained) copies_.extend_back(last, block, bytes);
     last.size += sent + bytes.size();
   } else {
     begin_ = end_;  // Redis has answered the request early, or replies are passed on unparsed
@@ -73,36 +100,49 @@ void RequestQueue::insert(size_t index, const Entry& entry, std::string_view byt
 
 void RequestQueue::rebuild(const Change& change) {
   OutQueue queued = std::exchange(unsent_, OutQueue(OutQueue::kLongTailBytes));
-  ByteRing kept = std::exchange(copies_, ByteRing());
+  RequestCopies kept = std::exchange(copies_, RequestCopies(copies_.budget()));
   uint64_t end = begin_;
   for (size_t i = 0; i < entries_.size(); ++i) {
     Entry& entry = entries_[i];
     const uint64_t size = entry.size;
     const uint64_t begin = std::exchange(end, end + size);
     std::string bytes = queued.take_front(end - std::min(end, std::max(begin, taken_)));
-    std::string copy(kept.front(entry.retained ? size : 0));
-    kept.pop(copy.size());
+    const Entry before = entry;
     if (change(entry, begin >= taken_, bytes)) {
       entry.plain = false;
       entry.size = bytes.size();
       entry.retained = !bytes.empty();
-      copy = bytes;
+      if (entry.retained) copies_.push(entry, {}, bytes);
       end_ = end_ - size + bytes.size();
+    } else if (entry.retained) {
+      copies_.push_front_of(kept, entry);
     }
+    if (before.retained) kept.pop(before);
     unsent_.append(bytes);
-    copies_.push(copy);
   }
 }
 
+void RequestQueue::drop_copies() {
+  for (size_t i = 0; i < entries_.size(); ++i) {
+    if (entries_[i].retained) copies_.pop(entries_[i]);
+    entries_[i].retained = false;
+  }
+  copies_ = RequestCopies(copies_.budget());
+}
+
 void RequestQueue::clear() {
-  RequestQueue fresh(followed_);
-  fresh.stand_in_ = stand_in_;
-  fresh.set_copy_bytes_max(copy_bytes_max_, copies_bytes_max_);
-  *this = std::move(fresh);
+  drop_copies();
+  entries_ = {};
+  unsent_ = OutQueue(OutQueue::kLongTailBytes);
+  begin_ = sent_ = taken_ = end_ = 0;
+  fence_ = kNoFence;
+  ending_ = {};
+  unfinished_ = false;
 }
 
 std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
   std::vector<Outstanding> all(entries_.size());
+  RequestCopies::Reader copies(copies_);
   uint64_t end = begin_;
   for (size_t i = 0; i < all.size(); ++i) {
     Outstanding& each = all[i];
@@ -112,10 +152,10 @@ std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
     each.left = begin >= sent_ ? Left::kNothing : end > sent_ ? Left::kPart : Left::kWhole;
     each.left_bytes = std::clamp(sent_, begin, end) - begin;
     // Bytes that the socket has taken survive only as a copy.
-    const std::string unsent = unsent_.take_front(end - std::min(end, std::max(begin, taken_)));
+    std::string unsent = unsent_.take_front(end - std::min(end, std::max(begin, taken_)));
     each.complete = each.entry.retained || begin >= taken_;
-    each.bytes = each.entry.retained ? std::string(copies_.front(size)) : unsent;
-    if (each.entry.retained) copies_.pop(size);
+    each.unfinished = unfinished_ && i + 1 == all.size();
+    each.bytes = each.entry.retained ? std::string(copies.next(each.entry)) : std::move(unsent);
   }
   clear();
   return all;

@@ -21,9 +21,9 @@
 #include <string_view>
 #include <vector>
 
-#include "conf/limits.h"
 #include "proxy/base/buffer.h"
 #include "proxy/redis/entry.h"
+#include "proxy/redis/request_copies.h"
 
 namespace azimuth {
 
@@ -37,7 +37,8 @@ class RequestQueue {
   struct Outstanding {
     Entry entry;
     Left left = Left::kNothing;
-    bool complete = false;  // `bytes` hold everything that was queued of the request
+    bool complete = false;    // `bytes` hold everything that was queued of the request
+    bool unfinished = false;  // the rest of the request has yet to arrive from its client
     std::string bytes;
     uint64_t left_bytes = 0;
   };
@@ -49,7 +50,11 @@ class RequestQueue {
 
   // `followed` means that Sentinel or a managed service runs the servers. The replication offset is
   // then asked with INFO replication instead of ROLE.
-  explicit RequestQueue(bool followed = false) : followed_(followed) {}
+  explicit RequestQueue(CopyBudget& budget, bool followed = false)
+      : copies_(budget), followed_(followed) {}
+  RequestQueue(const RequestQueue&) = delete;
+  RequestQueue& operator=(const RequestQueue&) = delete;
+  ~RequestQueue() { drop_copies(); }
   bool followed() const { return followed_; }
   std::string_view position_question() const {
     return has_stand_in() ? stand_in_ : followed_ ? kAskReplication : kAskRole;
@@ -77,41 +82,40 @@ class RequestQueue {
     return {index, place};
   }
   uint64_t place_of(size_t index);
-  // Calls visit(entry, copy) for each request. `copy` is empty if the request is not retained.
-  // `visit` must not change the entry's size.
+  // Calls visit(entry, copy) for each request. `copy` is empty if the request is not retained, or
+  // is unfinished. `visit` must not change the entry's size or client.
   template <typename Visit>
   void for_each(Visit visit) {
-    size_t offset = 0;
-    for (size_t i = 0; i < entries_.size(); ++i) {
-      const size_t kept = entries_[i].retained ? entries_[i].size : 0;
-      visit(entries_[i], copies_.at(offset, kept));
-      offset += kept;
-    }
+    RequestCopies::Reader copies(copies_);
+    for (size_t i = 0; i < entries_.size(); ++i)
+      visit(entries_[i], has_copy(i) ? copies.next(entries_[i]) : std::string_view());
   }
 
   // --- in
-  bool has_room_for_copy(size_t bytes) const {
-    return bytes <= copy_bytes_max_ && copies_.size() + run_size_ + bytes < copies_bytes_max_;
-  }
-  // Limits the retained bytes of `one` request, and of `all` requests together.
-  void set_copy_bytes_max(size_t one, size_t all) {
-    copy_bytes_max_ = one;
-    copies_bytes_max_ = all;
-  }
   // Queues a request. `bytes` lie in `block`, or are copied if `block` is null. If `keep` is true,
-  // the queue retains a copy for resending.
+  // the queue retains a copy for resending, even if the budget has no room for it.
   Entry& push(const Entry& entry, const BlockRef& block, std::string_view bytes, bool keep);
-  // To queue adjacent requests, call push_of_run() for each entry, with its size set. Then call
-  // end_run() with the bytes of all the requests.
+  // Queues a request whose bytes will come by add_to_last(). It is "unfinished" until
+  // finish_last().
+  Entry& push_unfinished(const Entry& entry, bool keep) {
+    unfinished_ = true;
+    return push(entry, {}, {}, keep);
+  }
+  void finish_last() { unfinished_ = false; }
+  // Whether the last request is unfinished, and all that has arrived of it is retained.
+  bool keeps_unfinished() { return unfinished_ && !empty() && back().retained; }
+  void drop_copy_of_last();
+  // To queue adjacent requests of one client, call push_of_run() for each entry, with its size set.
+  // Then call end_run() with the bytes of all the requests.
   Entry& push_of_run(const Entry& entry, bool keep) {
     Entry& queued = entries_.push(entry);
     queued.retained = keep;
-    run_size_ += queued.size;
     return queued;
   }
   void end_run(const BlockRef& block, std::string_view bytes);
   // Extends the last request while it is still arriving from its client: first by `sent` bytes that
-  // were spliced, and then by `bytes`. The request's copy is dropped.
+  // were spliced, and then by `bytes`. Only an unfinished request keeps its copy, and only if
+  // nothing was spliced.
   void add_to_last(const BlockRef& block, std::string_view bytes, size_t sent = 0);
   // Queues a request in front of the unsent one at `index`, or at the end. A fence at or behind
   // that place moves by the size of the new request.
@@ -134,13 +138,20 @@ class RequestQueue {
     bool redis_lost = false;  // the way to Redis was intact, so Redis itself may have ended
   };
   Ending& ending() { return ending_; }
-  // Returns the copy of the oldest request, or empty if no copy is kept.
-  std::string_view copy_of_front() { return copies_.front(front().retained ? front().size : 0); }
+  // Returns the copy of the oldest request, or empty if none is kept or the request is unfinished.
+  std::string copy_of_front() { return has_copy(0) ? copies_.front(front()) : std::string(); }
+  // As much of that copy's beginning as is at hand without copying.
+  std::string_view head_of_front() { return has_copy(0) ? copies_.head(front()) : ""; }
+  // Appends that copy to `copies`, or returns false if there is none.
+  bool share_front(RequestCopies& copies) {
+    if (has_copy(0)) copies.push_front_of(copies_, front());
+    return has_copy(0);
+  }
   void pop() {
-    const size_t size = entries_.front().size;
-    begin_ += size;
-    if (entries_.front().retained) copies_.pop(size);
+    const Entry& entry = entries_.front();
     entries_.pop();
+    begin_ += entry.size;
+    if (entry.retained) copies_.pop(entry);
   }
 
   // --- places
@@ -158,9 +169,9 @@ class RequestQueue {
   }
   // Call only if the queue is empty, or will never be used again.
   void free_buffers() {
+    drop_copies();
     entries_.shrink();
     unsent_ = OutQueue(OutQueue::kLongTailBytes);
-    copies_ = {};
   }
 
   // --- rare operations, which copy the whole queue
@@ -174,6 +185,11 @@ class RequestQueue {
 
  private:
   void clear();
+  void drop_copies();
+  bool has_copy(size_t index) {
+    return entries_[index].retained && !(unfinished_ && index + 1 == entries_.size());
+  }
+  void keep_run(size_t first, const BlockRef& block, std::string_view bytes);
   void append(const BlockRef& block, std::string_view bytes) {
     end_ += bytes.size();
     if (block) {
@@ -185,16 +201,14 @@ class RequestQueue {
 
   Ring<Entry> entries_;
   OutQueue unsent_{OutQueue::kLongTailBytes};
-  ByteRing copies_;  // the bytes of the entries that are `retained`
-  size_t copy_bytes_max_ = kRetainedRequestBytesMax;
-  size_t copies_bytes_max_ = kRetainedBytesMax;
-  size_t run_size_ = 0;
-  uint64_t begin_ = 0;  // where the front entry starts
-  uint64_t sent_ = 0;   // Redis may have seen the bytes before this offset
-  uint64_t taken_ = 0;  // the socket or peer stream has accepted the bytes before this offset
+  RequestCopies copies_;  // of the entries that are `retained`
+  uint64_t begin_ = 0;    // where the front entry starts
+  uint64_t sent_ = 0;     // Redis may have seen the bytes before this offset
+  uint64_t taken_ = 0;    // the socket or peer stream has accepted the bytes before this offset
   uint64_t end_ = 0;
   uint64_t fence_ = kNoFence;
   bool followed_ = false;
+  bool unfinished_ = false;
   Ending ending_;
   std::string_view stand_in_;
 };

@@ -14,7 +14,8 @@ namespace {
 
 using Left = RequestQueue::Left;
 
-constexpr size_t kTransactionLogBytesMax = 64 * kKiB;
+// What a logged command costs besides its bytes, in a vector that grows by doubling.
+constexpr size_t kLoggedEntryBytes = 2 * sizeof(Entry);
 // A command that has been blocked for this long has harmed no server, so its earlier losses are
 // forgotten. Otherwise unrelated losses would add up while it waits for days.
 constexpr uint64_t kHarmlessBlockMsMin = 60'000;
@@ -195,6 +196,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (entry.answered()) continue;
     if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
+      each.unfinished = all[i].unfinished;
       entry.opened = false;
       entry.tried = entry.tried || tries[i].suspect;
       if (all[i].left != Left::kNothing && !rules.handed_over) ++entry.repeats;
@@ -232,30 +234,36 @@ std::string without_script(std::string_view request) {
   return own_request(args);
 }
 
-void TransactionLog::note(const Entry& entry, char type, std::string_view request) {
+void TransactionLog::swap(TransactionLog& other) noexcept {
+  std::swap(entries_, other.entries_);
+  std::swap(copies_, other.copies_);
+}
+
+void TransactionLog::note(RequestQueue& queue, char type) {
+  const Entry& entry = queue.front();
   const bool opens = entry.opens_transaction();
   if (opens) clear();
   const bool belongs = opens || (complete() && entry.bound && entry.topic == Topic::kNone);
-  if (!belongs || type != '+' || request.empty() || bytes_.size() > kTransactionLogBytesMax) {
-    return clear();
-  }
+  if (!belongs || type != '+' || !queue.share_front(copies_)) return clear();
   entries_.push_back(entry);
-  bytes_ += request;
+  copies_.budget().take(entry.client.index, kLoggedEntryBytes);
 }
 
 void TransactionLog::clear() {
+  for (const Entry& entry : entries_) {
+    copies_.pop(entry);
+    copies_.budget().give_back(entry.client.index, kLoggedEntryBytes);
+  }
   entries_.clear();
-  bytes_.clear();
 }
 
 std::vector<Reply> TransactionLog::take() {
   std::vector<Reply> replies;
-  size_t offset = 0;
+  RequestCopies::Reader copies(copies_);
   for (Entry entry : entries_) {
     entry.silent = true;
     entry.must_pass = entry.opens_transaction();
-    replies.push_back({entry, "+OK\r\n", bytes_.substr(offset, entry.size)});
-    offset += entry.size;
+    replies.push_back({entry, "+OK\r\n", std::string(copies.next(entry))});
   }
   clear();
   return replies;

@@ -22,7 +22,8 @@ namespace azimuth {
 struct Salvaged {
   Entry entry;
   std::string bytes;
-  bool lost = false;  // the entry got its error from this loss, and not earlier
+  bool lost = false;        // the entry got its error from this loss, and not earlier
+  bool unfinished = false;  // `bytes` are only what has arrived of the request so far
 };
 
 struct SalvageRules {
@@ -58,13 +59,19 @@ std::string without_script(std::string_view request);
 // command, the transaction can only be tried again from its MULTI.
 class TransactionLog {
  public:
-  // Call when the client has got the reply to `request`. `type` is the reply's first byte.
-  // `request` is empty if no copy was kept.
-  void note(const Entry& entry, char type, std::string_view request);
+  explicit TransactionLog(CopyBudget& budget) : copies_(budget) {}
+  TransactionLog(const TransactionLog&) = delete;
+  TransactionLog& operator=(const TransactionLog&) = delete;
+  ~TransactionLog() { clear(); }
+  void swap(TransactionLog& other) noexcept;
+
+  // Call when the client has got the reply to the oldest request of `queue`. `type` is the reply's
+  // first byte. The log takes over the queue's copy, so it needs no further room in the budget.
+  void note(RequestQueue& queue, char type);
   void clear();
   // Whether a transaction is open, and the log holds all of its answered commands.
   bool complete() const { return !entries_.empty(); }
-  size_t bytes_held() const { return entries_.capacity() * sizeof(Entry) + bytes_.capacity(); }
+  size_t bytes_held() const { return entries_.capacity() * sizeof(Entry) + copies_.bytes_held(); }
   // Empties the log and returns its requests for replay. The entries are silent, because the client
   // must not get their replies twice. The MULTI gets `must_pass`, because the client believes that
   // its commands are queued.
@@ -72,7 +79,7 @@ class TransactionLog {
 
  private:
   std::vector<Entry> entries_;
-  std::string bytes_;
+  RequestCopies copies_;
 };
 
 }  // namespace azimuth

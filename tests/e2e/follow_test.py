@@ -17,6 +17,7 @@ import types
 
 import harness
 import pki
+from budget import DEFAULT_SHARE
 from followed import (NAME, QUICK_SYNC, Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate,
                       wait_in_sync)
 from harness import only_azimuth, wait_until
@@ -257,7 +258,7 @@ def i4_nothing_runs_behind_a_lost_write_and_a_refused_multi(stage):
     waits, later, large, singly = (node.session(errors=True) for _ in range(4))
     cut_off(stage, b)
     # This SET is too large for azimuth to keep a copy, so the transaction cannot be resent to the next primary.
-    assert large.pipeline(["MULTI"], ["SET", "k", "v" * 5000]) == ["OK", "QUEUED"]
+    assert large.pipeline(["MULTI"], ["SET", "k", "v" * DEFAULT_SHARE]) == ["OK", "QUEUED"]
     for server in (a, b):
         assert ask(server, "ACL", "SETUSER", "default", "-multi") == "OK"
     for each in (waits, later):

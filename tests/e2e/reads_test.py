@@ -3,6 +3,7 @@
 # checks: tsan --only never_go_back a_token_takes restarts_from_nothing
 # checks: release --server valkey-9 --only i4_
 # full: release --server redis-8.0 --only i4_
+import contextlib
 import os
 import re
 import signal
@@ -13,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 from cluster import Cluster
 from harness import only_azimuth, promptly, staged, wait_until
-from reading import lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
+from reading import USUAL_USERS, lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
 from resp import encode
 
 WAITS = "[reads]\nwait_ms = 1000\n"  # a read behind a write waits for the replica, instead of going to the primary
@@ -53,24 +54,40 @@ def writes_that_nobody_reads_do_not_each_wake_the_control_threads(stage):
 
 
 @only_azimuth
-def a_replica_gets_writes_in_batches_only_while_nobody_waits_for_them(stage):
+def a_replica_gets_writes_in_batches_unless_a_reader_needs_each_at_once(stage):
     """Judged by how often its Redis reads. Writes that come far apart form no batch, so a busy machine tries again."""
-    with Cluster(stage) as cluster:
+    cluster = Cluster(stage, sidecars=1, workers=3, unix=True, text=WAITS, redis=USUAL_USERS)
+    with cluster, contextlib.ExitStack() as stack:
         primary = cluster.wait_whole()
-        node = next(each for each in cluster.nodes if each is not primary)
-        with primary.client() as writer, node.client() as reader, node.redis.connect() as replica:
-            def socket_reads():
-                return int(re.search(rb"total_reads_processed:(\d+)", replica.cmd("INFO", "stats"))[1])
+        node = replicas_of(cluster, primary)[0]
+        writer, replica = stack.enter_context(node.client()), stack.enter_context(node.redis.connect())
+        # The kernel spreads the readers over the workers. Every second one may not ask ROLE.
+        readers = [stack.enter_context(node.client()) for _ in range(8)]
+        for reader in readers[::2]:
+            assert reader.cmd("AUTH", "app", "secret") == "OK"
+        remote = stack.enter_context(cluster.nodes[-1].client())
 
-            def reads_for_writes():
-                before = socket_reads()
-                last = [writer.cmd("INCR", "n") for _ in range(30)][-1]
-                taken = socket_reads() - before
-                wait_until(lambda: replica.cmd("GET", "n") == b"%d" % last, what="the last batch arrives")
-                return taken
+        def socket_reads():
+            return int(re.search(rb"total_reads_processed:(\d+)", replica.cmd("INFO", "stats"))[1])
 
-            wait_until(lambda: reads_for_writes() < 12, what="batches")
-            wait_until(lambda: reader.cmd("GET", "n") and reads_for_writes() > 18, what="single writes for a reader")
+        def reads_for_writes():
+            before = socket_reads()
+            last = [writer.cmd("INCR", "n") for _ in range(150)][-1]
+            taken = socket_reads() - before
+            wait_until(lambda: replica.cmd("GET", "n") == b"%d" % last, what="the last batch arrives")
+            return taken
+
+        def batches_after_local_reads():
+            before = reads(node).get("read-local", 0)
+            for reader in readers:
+                last = [reader.cmd("INCR", "n") for _ in range(40)][-1]
+                assert reader.cmd("GET", "n") == b"%d" % last
+            remote.cmd("GET", "n")
+            return reads_for_writes() < 75 and reads(node).get("read-local", 0) == before + len(readers)
+
+        wait_until(batches_after_local_reads, what="batches beside rare readers")
+        assert readers[1].cmd("AZIMUTH", "CONSISTENCY", "bounded-staleness", 50) == "OK"
+        wait_until(lambda: readers[1].cmd("GET", "n") and reads_for_writes() > 110, what="single writes for a tight bound")
 
 
 @only_azimuth

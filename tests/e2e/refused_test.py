@@ -2,6 +2,7 @@
 import threading
 
 import harness
+from budget import SMALL_TABLE
 from cluster import Cluster
 from fence import FENCE, refusals
 from followed import Follower, group, info
@@ -104,7 +105,7 @@ def a_refused_write_whose_client_has_given_up_does_not_run(stage):
 @only_azimuth
 def replies_behind_a_refusal_take_no_more_memory_than_others(stage):
     """They are kept until the write has run, but not without a bound: then its error is told (I8)."""
-    with Cluster(stage) as cluster:
+    with Cluster(stage, text=SMALL_TABLE) as cluster:
         primary = cluster.wait_whole()
         with primary.client(timeout=60) as client:
             assert client.cmd("SET", "large", "v" * 1_000_000) == "OK"

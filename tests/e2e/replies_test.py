@@ -11,6 +11,7 @@ import socket
 import threading
 
 import harness
+from budget import SMALL_SHARE, SMALL_TABLE
 from cluster import Cluster
 from fence import FENCE, refusals
 from harness import only_azimuth, wait_until
@@ -189,19 +190,19 @@ def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
 
 @only_azimuth
 def a_transaction_does_not_run_without_its_large_command(stage):
-    """Azimuth keeps no copy of a large command, so it cannot resend the transaction after losing the Redis connection.
+    """The command exceeds the budget for copies, so azimuth cannot resend the transaction after losing its connection.
 
     It must disconnect the client, even though this client has asked for errors instead of disconnects.
     """
-    with Cluster(stage, members=1, errors=True) as cluster:
+    with Cluster(stage, members=1, errors=True, text=SMALL_TABLE) as cluster:
         node = cluster.wait_whole()
         with node.client(timeout=20) as client, node.redis.connect() as admin:
             # MULTI gives the client a dedicated connection to Redis. CLIENT PAUSE blocks that
             # connection at the first SET.
             assert client.pipeline(["CLIENT", "SETNAME", "victim"], ["MULTI"]) == ["OK", "OK"]
             assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
-            send(client, ["SET", "a", "1"], ["SET", "b", "v" * 5000])
-            paused = rb"id=(\d+) .* name=victim .* (qbuf|argv-mem)=\d{4}"
+            send(client, ["SET", "a", "1"], ["SET", "b", "v" * SMALL_SHARE])
+            paused = rb"id=(\d+) .* name=victim .* (qbuf|argv-mem)=419\d{4}"
             found = wait_until(lambda: re.search(paused, admin.cmd("CLIENT", "LIST")), what="all is sent")
             assert admin.pipeline(["CLIENT", "KILL", "ID", found[1]], ["CLIENT", "UNPAUSE"]) == [1, "OK"]
             assert b"QUEUED" not in client.read_to_end(timeout=20)
@@ -220,12 +221,12 @@ def i6_a_script_that_says_loading_runs_once(stage):
 def an_open_transaction_ends_with_its_primary_only_if_it_is_large(stage):
     """A small open transaction moves to the new primary in a switchover.
 
-    Azimuth keeps no copy of a large one, so it disconnects that client, as a stopping redis-server would.
+    If one exceeds the budget for copies, azimuth disconnects that client, as a stopping redis-server would.
     """
-    with Cluster(stage) as cluster:
+    with Cluster(stage, text=SMALL_TABLE) as cluster:
         primary = cluster.wait_whole()
         with primary.client(timeout=20) as small, primary.client(timeout=20) as large:
-            for client, value in ((small, "v"), (large, "v" * 5000)):
+            for client, value in ((small, "v"), (large, "v" * SMALL_SHARE)):
                 assert client.pipeline(["MULTI"], ["RPUSH", "list", value]) == ["OK", "QUEUED"]
             cluster.switch_over(primary)
             assert large.read_to_end(timeout=20) == b""

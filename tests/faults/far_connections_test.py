@@ -92,6 +92,25 @@ def a_far_node_keeps_connections_apart_and_ready_and_closes_them(stage: Stage) -
 
 
 @only_azimuth
+def bulk_connections_leave_the_primary_its_last_slots(stage: Stage) -> None:
+    """Only the primary's node knows how many more connections its Redis allows."""
+    with Regions(stage, voters=["eu1"], sidecars=["ap1s"]) as cluster, cluster["ap1s"].client() as heavy, \
+            cluster["ap1s"].client() as small, cluster["eu1"].redis.connect() as monitor:
+        primary, sidecar = cluster.nodes
+        assert monitor.cmd("MONITOR") == "OK"
+        keys = (f"list{number}" for number in itertools.count())
+
+        def apart() -> bool:
+            return push(heavy, monitor, next(keys), [10_000] * 20) != push(small, monitor, next(keys), [10])
+
+        wait_until(apart, 30, "large pipelines go apart")
+        with primary.redis.connect() as redis:
+            assert redis.cmd("CONFIG", "SET", "maxclients", len(connections(primary)) + 8) == "OK"
+        wait_until(lambda: not apart() and "few connections left" in sidecar.log(), 30,
+                   "the bulk connection ends, and a new one is refused")
+
+
+@only_azimuth
 def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
     with Regions(stage, voters=["eu1", "eu2", "eu3"], sidecars=["ap1s"]) as cluster:
         cluster.shape("ap", round_trip_ms=250)

@@ -23,6 +23,7 @@ import habits
 from habits import ABANDONED, ALL, FAILOVER, GONE, SWITCHOVER, Crowd, Listener, Move, Play, Seat, begin, expect
 
 import harness
+from budget import DEFAULT_SHARE
 from cluster import Cluster, ClusterNode, is_passing
 from cluster_config import Reused, change, direct, setting_at
 from followed import Follower, ask, group, info, replicate, wait_in_sync
@@ -410,19 +411,19 @@ def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) ->
 
 @only_azimuth
 def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None:
-    """The primary's Redis dies while a transaction's second SET is in flight. That SET is too large for azimuth to keep
-    for a replay. The new primary must not run the first SET alone."""
+    """The primary's Redis dies while a transaction's second SET is in flight. The first SET has used up the budget for
+    copies, so the second is not kept for a replay. The new primary must not run the first SET alone."""
     with reused(stage) as (cluster, primary, others), others[0].client(timeout=30) as client:
         expect(client.cmd("AZIMUTH", "ERRORS", "on"), "OK")
-        begin(client, ["SET", "gap:first", 1])
+        begin(client, ["SET", "gap:first", "x" * (DEFAULT_SHARE // 2 - 100_000)])  # two workers share the budget
         harness.freeze(primary.redis.process)
-        client.send("SET", "gap:second", "x" * 5000)
+        client.send("SET", "gap:second", "x" * 110_000)
         # Give azimuth time to forward the command to the frozen Redis. If azimuth is slower than that, the whole
         # transaction may run at the new primary, which the test also accepts.
         client.silent(0.05)
         primary.redis.kill()
-        client.read()
-        client.cmd("EXEC")
+        reply_or_disconnect(client)
+        reply_or_disconnect(client, "EXEC")
         with cluster.wait_primary(but=primary).client() as reader:
             assert reader.cmd("EXISTS", "gap:first", "gap:second") != 1
 

@@ -17,6 +17,7 @@ import time
 from writers import Writers
 
 import harness
+from budget import SMALL_SHARE, SMALL_TABLE
 from cluster import Cluster
 from harness import held, only_azimuth, promptly, wait_until
 from load import DISCONNECTED, Loops, Repeater, reply_or_disconnect
@@ -300,15 +301,15 @@ def a_lost_primary_does_not_end_subscriptions_with_errors_on(stage):
             assert client.silent(0.1)
 
 
-# Of a transaction, azimuth keeps commands of up to 4 KiB, and 64 KiB in all.
-ONE_LARGE, MANY_SMALL = [["SET", "filler", "v" * 5000]], [["SET", "filler", "v" * 4000]] * 20
+# Each exceeds what the budget for copies leaves to one client.
+ONE_LARGE, MANY_SMALL = [["SET", "filler", "v" * SMALL_SHARE]], [["SET", "filler", "v" * 4096]] * (SMALL_SHARE // 4096)
 
 
 @only_azimuth
 def a_transaction_runs_whole_or_not_at_all(stage):
     """Open while the primary moves, planned and not, and too large to be kept. Its client is disconnected, or gets the
     error it has asked for."""
-    with Moved(stage) as moved:
+    with Moved(stage, text=SMALL_TABLE) as moved:
         for index, (way, excess) in enumerate(((moved.move, ONE_LARGE), (moved.move, MANY_SMALL),
                                                (moved.kill, ONE_LARGE))):
             hearing = moved.hearing_errors()

@@ -50,7 +50,8 @@ inline std::string bulk(const std::string& text) {
 // A RequestQueue without a socket. The queue never parses requests, so tests use short texts such
 // as "set;" instead of RESP.
 struct Queued {
-  RequestQueue queue;
+  CopyBudget budget;
+  RequestQueue queue{budget};
 
   void push(const Entry& entry, std::string_view bytes, bool keep = true) {
     queue.push(entry, {}, bytes, keep);

@@ -409,6 +409,29 @@ TEST_CASE_METHOD(Holds, "I6: a reply is finished alone only if all behind it can
   CHECK_FALSE(needs_only_front());
 }
 
+TEST_CASE_METHOD(Holds, "I7: replies are read ahead only for plain requests that are sent whole") {
+  queue.push(a_read(), {}, "get;", false);
+  queue.push(GENERATE(a_write(), an_exec()), {}, "set;", false);
+  queue.push(own_entry(Topic::kTag), {}, kRole, false);
+  send(RequestQueue::kNoFence);
+  queue.set_fence(queue.sent());
+  Entry blocking = a_write();
+  blocking.topic = Topic::kBlocking;
+  queue.push(blocking, {}, "blpop;", false);
+  CHECK(hand_over.has_sent_only_plain());
+  SECTION("a request in front of the fence is unsent") { queue.set_fence(queue.end()); }
+  SECTION("a command may block") {
+    send(RequestQueue::kNoFence);
+    queue.set_fence(queue.sent());
+  }
+  SECTION("a request is cut off") {
+    queue.back().topic = Topic::kNone;
+    queue.took(1);
+    queue.set_fence(queue.sent());
+  }
+  CHECK_FALSE(hand_over.has_sent_only_plain());
+}
+
 // --- PositionTags
 
 struct Tagged : Queued {

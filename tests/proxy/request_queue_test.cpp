@@ -36,14 +36,18 @@ struct Model {
 };
 
 struct Both {
-  RequestQueue queue;
+  CopyBudget budget;
+  RequestQueue queue{budget};
   Model model;
   std::mt19937 random;
   uint16_t next = 0;
 
   explicit Both(unsigned seed) : random(seed) {}
   size_t below(size_t most) { return random() % most; }
-  std::string bytes() { return std::string(below(40), static_cast<char>('a' + below(26))); }
+  std::string bytes() {
+    const size_t size = below(below(8) == 0 ? 2 * RequestCopies::kSmallBytesMax : 40);
+    return std::string(size, static_cast<char>('a' + below(26)));
+  }
 
   void push() {
     const std::string request = bytes();
@@ -136,6 +140,8 @@ struct Both {
       if (all[i].complete) CHECK(all[i].bytes == wanted.bytes);
     }
     CHECK(queue.empty());
+    CHECK(budget.used() == 0);
+    CHECK(budget.slack() == 0);
     model = Model();
   }
   bool same() {
@@ -204,7 +210,8 @@ TEST_CASE("a queue of requests is the same as one that keeps each of them whole"
 }
 
 TEST_CASE("a far node may say that Redis has seen less than its stream has taken") {
-  RequestQueue queue;
+  CopyBudget budget;
+  RequestQueue queue(budget);
   queue.push(numbered(1), {}, "first", false);
   queue.push(numbered(2), {}, "second", true);
   queue.took(11);
@@ -216,16 +223,9 @@ TEST_CASE("a far node may say that Redis has seen less than its stream has taken
   CHECK(all[1].bytes == "second");
 }
 
-TEST_CASE("the limits of copies outlast a lost connection") {
-  RequestQueue queue;
-  queue.set_copy_bytes_max(8 * kMiB, 9 * kMiB);
-  queue.take_all();
-  CHECK(queue.has_room_for_copy(8 * kMiB));
-  CHECK_FALSE(queue.has_room_for_copy(8 * kMiB + 1));
-}
-
 TEST_CASE("what comes of a large request after its early answer has no entry") {
-  RequestQueue queue;
+  CopyBudget budget;
+  RequestQueue queue(budget);
   queue.push(numbered(1), {}, "begin", false);
   queue.took(5);
   queue.add_to_last({}, "more", 3);

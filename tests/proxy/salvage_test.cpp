@@ -449,16 +449,18 @@ TEST_CASE("first_to_resend repeats refused requests in order, and no write that 
 
 // --- TransactionLog
 
-struct Logged {
-  TransactionLog log;
+struct Logged : Queued {
+  TransactionLog log{budget};
 
   Logged() {
     note(a_multi(), '+', "multi;");
     note(in_multi(a_write()), '+', "set a;");
   }
-  void note(Entry entry, char type, std::string_view request) {
-    entry.size = request.size();
-    log.note(entry, type, request);
+  void note(const Entry& entry, char type, std::string_view request) {
+    push(entry, request, !request.empty());
+    log.note(queue, type);
+    send();
+    pop();
   }
 };
 
@@ -474,6 +476,15 @@ TEST_CASE_METHOD(Logged, "TransactionLog gives the open transaction back once, s
   CHECK(log.take().empty());
 }
 
+TEST_CASE_METHOD(Logged, "I8: TransactionLog keeps large commands within the budget for copies") {
+  const std::string large(200'000, 'x');
+  note(in_multi(a_write()), '+', large);
+  CHECK(budget.used() > large.size());
+  CHECK(budget.used() < large.size() + kKiB);
+  CHECK(log.take().at(2).request == large);
+  CHECK(budget.used() == 0);
+}
+
 TEST_CASE_METHOD(Logged, "TransactionLog is empty until the next MULTI after") {
   const Entry queued = in_multi(a_write());
   SECTION("EXEC") { note(an_exec(), '*', "exec;"); }
@@ -483,7 +494,6 @@ TEST_CASE_METHOD(Logged, "TransactionLog is empty until the next MULTI after") {
   SECTION("an error that the client has seen") { note(queued, '-', "set;"); }
   SECTION("a nested MULTI") { note(a_multi(), '-', "multi;"); }
   SECTION("a request without a copy") { note(queued, '+', ""); }
-  SECTION("too many bytes") { note(queued, '+', std::string(64 * kKiB, 'x')); }
   note(queued, '+', "set b;");
   CHECK_FALSE(log.complete());
   note(a_multi(), '+', "multi;");

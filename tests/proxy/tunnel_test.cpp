@@ -122,6 +122,41 @@ TEST_CASE(
   ::close(client);
 }
 
+TEST_CASE("a reader passes the gathered writes to the replica, which gets each of them once") {
+  Zones zones;
+  TunnelBatch batch;
+  TunnelListener tunnel(zones.near.links, kEpoch, {}, zones.hooks());
+  const auto port = tunnel.open();
+  REQUIRE(port.ok());
+  tunnel.set_source(zones.far.address, "far", zones.replid());
+  tunnel.set_batch(&batch);
+  zones.replicate(*port);
+  REQUIRE(zones.loop.until([&] { return zones.linked(); }));
+
+  // Without turns of the tunnel's loop, only the reader can bring Redis a gathered write.
+  std::uint64_t written = 0;
+  const auto applied = [&] { return std::stoull(zones.field(zones.replica, "slave_repl_offset")); };
+  REQUIRE(zones.loop.until([&] {
+    for (int i = 0; i < 3; ++i) {
+      zones.primary.ask("SET n " + std::to_string(++written));
+      for (int turn = 0; turn < 3; ++turn) uv_run(&zones.loop.loop, UV_RUN_NOWAIT);
+    }
+    const std::string last = std::to_string(written);
+    const std::uint64_t before = applied();
+    if (zones.replica_has("n", last) || applied() != before) return false;
+    CHECK_FALSE(batch.send().tunnel);
+    return zones.replica_has("n", last);
+  }));
+
+  for (int i = 0; i < 100; ++i) {
+    zones.primary.ask("INCR n");
+    uv_run(&zones.loop.loop, UV_RUN_NOWAIT);
+    if (i % 10 == 0) static_cast<void>(batch.send());
+  }
+  REQUIRE(zones.loop.until([&] { return zones.replica_has("n", std::to_string(written + 100)); }));
+  CHECK(zones.field(zones.primary, "sync_partial_ok") == "0");
+}
+
 TEST_CASE("a large copy and the writes beside it arrive whole") {
   Zones zones;
   zones.primary.ask("DEBUG POPULATE 20000 key 1000");
@@ -288,7 +323,14 @@ TEST_CASE("a replica goes over to a replica, which feeds it as long as it follow
   Zones zones;
   RedisServer middle;
   LinkMetrics metrics;
+  TunnelBatch batch;
   Relays relays(&zones.loop.loop, metrics, zones.lease, middle.address());
+  const auto hold_batches = [&batch] {
+    TunnelBatch::Hold hold;
+    static_cast<void>(batch.pause(hold));
+    return hold;
+  };
+  relays.set_batch_hooks([] {}, hold_batches);
   Node mid(zones.loop, settings_of("mid"), &relays, true);
   const auto feeds = [&] { return zones.field(middle, "connected_slaves") == "1"; };
   TunnelListener to_middle(zones.near.links, kEpoch, {}, zones.hooks());
@@ -309,6 +351,7 @@ TEST_CASE("a replica goes over to a replica, which feeds it as long as it follow
   REQUIRE(zones.loop.until([&] { return zones.linked(); }));
   zones.primary.ask("SET chained 1");
   REQUIRE(zones.loop.until([&] { return zones.replica_has("chained", "1"); }));
+  CHECK_FALSE(batch.lets_tap_batch(0));
   CHECK(zones.field(middle, "sync_full") == "0");
   CHECK(zones.field(middle, "sync_partial_ok") == "1");
 
@@ -324,6 +367,7 @@ TEST_CASE("a replica goes over to a replica, which feeds it as long as it follow
   REQUIRE(zones.loop.until([&] { return zones.linked(); }));
   zones.primary.ask("SET straight 1");
   REQUIRE(zones.loop.until([&] { return zones.replica_has("straight", "1"); }));
+  CHECK(zones.loop.until([&] { return batch.lets_tap_batch(0); }));
   mid.links.close();
   relays.close();
 }

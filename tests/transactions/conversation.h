@@ -122,7 +122,7 @@ class Conversation : queue_stage::Queued {
       disconnected = is_error(answer);
       answer = entry.topic == Topic::kExecLost ? Answer::kNil : Answer::kAborted;
     }
-    if (!entry.injected) log_.note(entry, is_error(answer) ? '-' : '+', queue.copy_of_front());
+    if (!entry.injected) log_.note(queue, is_error(answer) ? '-' : '+');
     return tell(pop(), answer);
   }
 
@@ -158,7 +158,7 @@ class Conversation : queue_stage::Queued {
 
   const Case& case_;
   TransactionState state_;
-  TransactionLog log_;
+  TransactionLog log_{budget};
   std::vector<Answer> replies_;  // on their way from Redis
   unsigned sent_ = 0, run_ = 0;
   bool waits_ = false, lost_ = false;

@@ -208,6 +208,7 @@ void Clients::limit_memory() {
   if (defective(Defect::kOutputUnbounded)) return;
   const Process& process = worker_.process();
   const uint64_t most = worker_.settings().limits.buffered_bytes_max;
+  worker_.copy_budget().set_limit(most, process.memory_bytes, process.workers.size());
   memory_.enforce(*this, {most, process.memory_bytes, process.workers.size()}, worker_.now_ms());
   worker_.metrics().buffered_bytes.set(static_cast<int64_t>(memory_.bytes()));
 }

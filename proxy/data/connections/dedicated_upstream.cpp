@@ -25,7 +25,9 @@ bool is_subscribe(const Entry& entry) {
 }  // namespace
 
 DedicatedUpstream::DedicatedUpstream(Backend& backend, Identity& identity)
-    : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {}
+    : Upstream(backend, &identity, Role::kDedicated),
+      idle_since_ms_(worker_.now_ms()),
+      transaction_log_(worker_.copy_budget()) {}
 
 // --- the loan ----------------------------------------------------------------------------------
 
@@ -58,7 +60,8 @@ bool DedicatedUpstream::take_back() {
   idle_since_ms_ = worker_.now_ms();
   const bool done = ready() && serves_nobody();
   // An idle connection's memory is charged to no client, so it must stay small.
-  if (done && transaction_log_.bytes_held() > kIdleBytesMax) std::exchange(transaction_log_, {});
+  if (done && transaction_log_.bytes_held() > kIdleBytesMax)
+    TransactionLog(worker_.copy_budget()).swap(transaction_log_);
   const bool long_name = name_ && name_->capacity() > kIdleBytesMax;
   if (done && !tainted_ && !long_name && !is_old()) return true;
   // Stay open for azimuth's own pending requests, which may bring the offset of the last write.
@@ -267,7 +270,7 @@ void DedicatedUpstream::ask_last_entries(std::string_view xread) {
   const Session& session = owner()->session;
   const bool opts =
       session.tracking && (session.extra_->tracking.optin || session.extra_->tracking.optout);
-  const bool may = !identity_->denies_xrevrange && !opts && can_retain(xread.size());
+  const bool may = !identity_->denies_xrevrange && !opts && worker_.can_keep(owner_, xread.size());
   for (const std::string& question : BlockedCommand::questions(xread)) {
     may ? send(own_entry(Topic::kLastEntry, worker_.now_us()), {}, question)
         : blocked_.on_answer({});
@@ -279,7 +282,10 @@ void DedicatedUpstream::requeue(Salvaged request) {
   if (defective(Defect::kTimeoutAnew) && entry.write) begin_blocking();
   if (entry.topic == Topic::kBlocking && !entry.answered() && BlockedCommand::can_go_on(entry))
     request.bytes = blocked_.rest_of(entry, request.bytes, worker_.now_ms());
-  Upstream::requeue(std::move(request));
+  if (!request.unfinished) return Upstream::requeue(std::move(request));
+  // Queued as a whole request, the part would be followed by azimuth's ROLE, inside its value.
+  Upstream::requeue({entry, {}});
+  if (!closed() && !queue_.empty() && !queue_.back().answered()) send_more({}, request.bytes);
 }
 
 // Sends a random word as a command. Redis echoes the name of an unknown command in its error,
@@ -293,10 +299,24 @@ void DedicatedUpstream::prove_in_step() {
 }
 
 void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes) {
+  if (queue_.keeps_unfinished()) {
+    const uint64_t left = owner()->stream->cursor.body_left();
+    if (!worker_.can_keep(owner_, bytes.size() + left)) queue_.drop_copy_of_last();
+  }
   queue_.add_to_last(block, bytes);
   const Client* const client = opaque_ ? owner() : nullptr;
   if (client != nullptr && !backend_.wants_quorum(*client)) on_async_queued(client->self);
   mark_dirty();
+}
+
+// Whether the rest of the streaming request, of at least `left` bytes, is read so that its copy is
+// complete. Outside a cluster, reading would be most of the cost of a very large write, and gains
+// little unless Redis may be loading or is far away.
+bool DedicatedUpstream::reads_for_copy(size_t left) {
+  if (!queue_.keeps_unfinished()) return false;
+  const Entry& entry = queue_.back();
+  return worker_.process().link || !entry.write || entry.size + left <= kReceiveBlockBytes ||
+         socket_.may_load || backend_.distant();
 }
 
 // Splicing bypasses the request queue, so it is allowed only if the queue has no unsent bytes and
@@ -305,6 +325,7 @@ size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
   const bool clear = ready() && !io_.full() && !hand_over_.held() && !parked() &&
                      !quorum_.asking() && queue_.unsent_bytes() == 0;
   if (from.splice_fd() < 0 || io_.splice_fd() < 0 || !clear || !may_use_redis()) return 0;
+  if (reads_for_copy(most)) return 0;
   if (yields_to_tunnels(most)) return 0;
   const SplicePipe::Moved moved = worker_.splice().move(from.splice_fd(), io_.splice_fd(), most);
   if (moved.taken == 0) return 0;
@@ -314,7 +335,9 @@ size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
   return moved.taken;
 }
 
-void DedicatedUpstream::end_stream() {
+void DedicatedUpstream::end_stream(bool well_formed) {
+  if (!well_formed) queue_.drop_copy_of_last();
+  queue_.finish_last();
   ask_tag();
   mark_dirty();
 }
@@ -440,9 +463,7 @@ void DedicatedUpstream::finish_reply() {
   if (entry.topic == Topic::kBlocking && owner() != nullptr &&
       worker_.drain().takes_reply(*owner(), intake_.kept()))
     return;
-  if (!entry.injected && !is_kept(intake_.fate())) {
-    transaction_log_.note(entry, intake_.type(), queue_.copy_of_front());
-  }
+  if (!entry.injected && !is_kept(intake_.fate())) transaction_log_.note(queue_, intake_.type());
   if (entry.topic == Topic::kSubscribe) {
     // If a restored subscription is refused, the client would wait for messages that never come.
     if (entry.injected && intake_.type() == '-')

@@ -154,7 +154,8 @@ class DedicatedUpstream final : public Upstream {
   // Moves up to `most` bytes from `from` without a copy. Returns the number of bytes moved. If that
   // is 0, the caller must read from the socket itself.
   size_t splice_request(const Wire& from, size_t most);
-  void end_stream();
+  // The request has arrived whole, or up to a byte that breaks the protocol.
+  void end_stream(bool well_formed);
 
   void requeue(Salvaged request) override;
   void flush() override;
@@ -191,6 +192,7 @@ class DedicatedUpstream final : public Upstream {
   void on_abort_refused();
   void end_loan();
   void unblock();
+  bool reads_for_copy(size_t left);
   void ask_last_entries(std::string_view xread);
   void tell_ids();
 

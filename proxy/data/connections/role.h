@@ -13,8 +13,8 @@
 
 namespace azimuth {
 
-// The size of the largest read request that goes to a replica. It is limited because a copy of each
-// request is kept, to retry it at the primary if the replica fails.
+// The size of the largest read request that goes to a replica. It is limited because such a request
+// is gathered whole, and cannot stream.
 inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
 
 // kReplica must stay last, because an Identity has one kReplica connection for each replica that it
@@ -50,10 +50,6 @@ struct RoleTraits {
   // Back-pressure starts above the high number of unsent bytes, and ends below the low one.
   size_t queue_high_bytes = kUpstreamQueueHighBytes;
   size_t queue_low_bytes = kUpstreamQueueLowBytes;
-  // The most bytes kept for resending, for one request and for all. The limits are higher if the
-  // primary is in another region.
-  size_t copy_bytes_max = kRetainedRequestBytesMax;
-  size_t copies_bytes_max = kRetainedBytesMax;
 
   bool reads_only() const { return route == CommandRoute::kReads; }
   bool shares_primary() const { return shared && leased; }
@@ -78,35 +74,20 @@ constexpr RoleTraits traits_of(Role role) {
               .queue_low_bytes = 1};
     case Role::kAuth:
       // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH while an earlier reply is unsent,
-      // so logins go one at a time. LoginRule replaces the connection when Redis is busy, and
-      // pending logins are then resent. So even an AUTH with a long token needs a copy.
-      return {.shared = false,
-              .leased = false,
-              .one_at_a_time = true,
-              .tagged = false,
-              .copy_bytes_max = kStreamThresholdBytes};
+      // so logins go one at a time.
+      return {.shared = false, .leased = false, .one_at_a_time = true, .tagged = false};
     case Role::kReplicaSession:
-      return {.route = CommandRoute::kLocal,
-              .leased = false,
-              .at_replica = true,
-              .tagged = false,
-              .copy_bytes_max = SIZE_MAX,
-              .copies_bytes_max = SIZE_MAX};
+      return {.route = CommandRoute::kLocal, .leased = false, .at_replica = true, .tagged = false};
     case Role::kReplicaAuth:
       return {.shared = false,
               .leased = false,
               .one_at_a_time = true,
               .at_replica = true,
-              .tagged = false,
-              .copy_bytes_max = SIZE_MAX,
-              .copies_bytes_max = SIZE_MAX};
+              .tagged = false};
     case Role::kChanges:
       return {.shared = false, .leased = false, .at_replica = true, .tagged = false};
     case Role::kReplica:
-      return {.route = CommandRoute::kReads,
-              .leased = false,
-              .at_replica = true,
-              .copy_bytes_max = kReplicaReadBytesMax};
+      return {.route = CommandRoute::kReads, .leased = false, .at_replica = true};
   }
   return {};
 }

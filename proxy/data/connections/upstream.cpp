@@ -40,24 +40,8 @@ Upstream::Upstream(Backend& backend, Identity* identity, Role role, uint8_t seat
       role_(role),
       traits_(traits_of(role)),
       seat_(seat),
-      queue_(backend.topology().followed) {
+      queue_(worker_.copy_budget(), backend.topology().followed) {
   positions_.choose_question();
-  choose_copies();
-}
-
-void Upstream::choose_copies() {
-  backend_.distant() && !traits_.at_replica
-      ? queue_.set_copy_bytes_max(kDistantRetainedRequestBytesMax, kDistantRetainedBytesMax)
-      : queue_.set_copy_bytes_max(traits_.copy_bytes_max, traits_.copies_bytes_max);
-}
-
-// Read leases lapse when the primary fails. So any read that a replica would have taken must be
-// able to outlast that primary.
-void Upstream::keep_leased_reads(const Client& client, const Entry& entry) {
-  static_assert(kReplicaReadBytesMax <= kDistantRetainedRequestBytesMax);
-  const bool follows_write = traits_.quorum && !entry.runs_script();
-  if (entry.anywhere && !follows_write && backend_.replica().leases().applies(client))
-    queue_.set_copy_bytes_max(kDistantRetainedRequestBytesMax, kDistantRetainedBytesMax);
 }
 
 uint32_t Upstream::front_age_us() {
@@ -85,7 +69,6 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
     if (client.extra_ && client.owed.count() == 1)
       client.extra_->lacks_lease = std::exchange(client.extra_->awaited_lease, false);
-    keep_leased_reads(client, entry);
   }
   if (entry.write && backend_.pace().on()) backend_.pace().spend(client, bytes.size());
   if (!ready()) [[unlikely]] {
@@ -108,7 +91,7 @@ void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::str
     ask_role_after_pause();
   const bool streams = bytes.empty();
   const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || socket_.may_load;
-  if (accompanied && !streams) [[unlikely]] {
+  if (accompanied) [[unlikely]] {
     send_accompanied(entry, block, bytes);
   } else {
     send(entry, block, bytes);
@@ -118,6 +101,10 @@ void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::str
 }
 
 void Upstream::send_accompanied(const Entry& entry, const BlockRef& block, std::string_view bytes) {
+  if (bytes.empty()) {
+    ask_if_loaded(entry, {});
+    return send(entry, {}, {});
+  }
   if (entry.topic == Topic::kTransaction) socket_.exec_check.on_queued();
   send_preamble(entry, bytes);
   entry.topic == Topic::kScan ? send_scan(entry, block, bytes) : send(entry, block, bytes);
@@ -133,10 +120,17 @@ void Upstream::ask_role_after_pause() {
   if (idle && role_ == Role::kReads) ask_offset();
 }
 
+// A request that is sent again has had its room in the budget, and does not lose it to newer ones.
+// A read goes to a replica only if there is room, and a login there is small.
+inline bool Upstream::keeps_copy(const Entry& entry, size_t size) {
+  return !entry.injected && wants_copy(entry, backend_.clustered()) &&
+         (worker_.can_keep(entry.client, size) || entry.retained || traits_.at_replica);
+}
+
 void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view bytes) {
-  const bool clustered = backend_.clustered();
-  const bool keep = !entry.injected && !bytes.empty() && keeps_copy(entry, bytes.size(), clustered);
-  Entry& queued = queue_.push(entry, block, bytes, keep);
+  const bool keep = keeps_copy(entry, bytes.size());
+  Entry& queued =
+      bytes.empty() ? queue_.push_unfinished(entry, keep) : queue_.push(entry, block, bytes, keep);
   // Whatever a replica is asked, the primary is asked again if that fails.
   if (keep && traits_.at_replica) queued.repeatable = true;
   // CLIENT CACHING is about the next command, so no question of azimuth's may follow it.
@@ -167,13 +161,17 @@ void Upstream::queue_answer(const Entry& entry) {
   mark_dirty();
 }
 
+// Only this tells a refusal from a script that has run, and returns -LOADING itself.
+void Upstream::ask_if_loaded(const Entry& entry, std::string_view request) {
+  if (!socket_.may_load || !entry.write || !entry.runs_script() || entry.pinned) return;
+  if (identity_->denies_ping && request.empty()) return;
+  send(own_entry(Topic::kLoaded, worker_.now_us()), {},
+       identity_->denies_ping ? without_script(request) : std::string(kOwnPing));
+}
+
 void Upstream::send_preamble(const Entry& entry, std::string_view request) {
   if (entry.dry_run) send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
-  // Only this tells a refusal from a script that has run, and returns -LOADING itself.
-  if (socket_.may_load && entry.write && entry.runs_script() && !entry.pinned) {
-    send(own_entry(Topic::kLoaded, worker_.now_us()), {},
-         identity_->denies_ping ? without_script(request) : std::string(kOwnPing));
-  }
+  ask_if_loaded(entry, request);
   if (entry.runs_evalsha()) load_lost_script(request);
   if (entry.kind == EntryKind::kCollect) ask_for_checkpoint(entry, request);
 }
@@ -259,9 +257,9 @@ void Upstream::check_voters() {
 
 // Gives each question its full time again.
 void Upstream::restart_quorum_wait() {
-  queue_.for_each([this](Entry& each, std::string_view) {
-    if (each.topic == Topic::kQuorum) each.start_us = worker_.now_us();
-  });
+  for (size_t i = 0; i < queue_.size(); ++i) {
+    if (queue_[i].topic == Topic::kQuorum) queue_[i].start_us = worker_.now_us();
+  }
 }
 
 void Upstream::release_batches() {

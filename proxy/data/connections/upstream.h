@@ -75,16 +75,15 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
     return queue_.unsent_bytes() > traits_.queue_high_bytes ||
            outstanding() >= kUpstreamInflightMax;
   }
-  // A copy can be kept of such a request. No other may go to a replica.
-  bool can_retain(size_t bytes) const { return queue_.has_room_for_copy(bytes); }
   // The client waits (Wait::kRoom) until the queue is short again.
   void wait_for_room(Client& client);
   // Queues a client's request. `bytes` lie in `block`, or are copied if that is empty. It is
   // never answered before this returns.
   void forward(Client& client, Entry entry, const BlockRef& block, std::string_view bytes);
   // The fast path for the plain requests behind it: an entry for each, then all their bytes.
-  void add_to_run(const Entry& entry, bool clustered) {
-    Entry& queued = queue_.push_of_run(entry, keeps_copy(entry, entry.size, clustered));
+  // `fits` says that the CopyBudget has room for the run so far, including this request.
+  void add_to_run(const Entry& entry, bool clustered, bool fits) {
+    Entry& queued = queue_.push_of_run(entry, fits && wants_copy(entry, clustered));
     queued.plain = !traits_.quorum || entry.is_ordinary_read();
     if (queued.plain) return;
     queued.quorum = true;
@@ -225,8 +224,6 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
     return traits_.leased && socket_.parked_since_ms == 0 && !winds_down();
   }
   bool may_use_redis();
-  void choose_copies();
-  void keep_leased_reads(const Client& client, const Entry& entry);
   virtual Unfinished unfinished() { return {}; }
   // The place behind a MULTI that must pass before more is sent (redis/refused_multi.h).
   virtual uint64_t multi_limit() { return RequestQueue::kNoFence; }
@@ -374,11 +371,13 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
 
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
-  bool keeps_copy(const Entry& entry, size_t size, bool clustered) const {
-    const bool wanted = entry.repeatable || entry.bound || traits_.at_replica || socket_.may_load ||
-                        (entry.write && clustered) || entry.topic == Topic::kTransaction;
-    return wanted && queue_.has_room_for_copy(size);
+  bool wants_copy(const Entry& entry, bool clustered) const {
+    return entry.repeatable || entry.bound || traits_.at_replica || socket_.may_load ||
+           (entry.write && clustered) || entry.topic == Topic::kTransaction;
   }
+  bool keeps_copy(const Entry& entry, size_t size);
+  // Queues PING in front of a script, if Redis may be loading. `request` is empty if it streams.
+  void ask_if_loaded(const Entry& entry, std::string_view request);
   // Gives a request that is answered() its place among the replies.
   void queue_answer(const Entry& entry);
 

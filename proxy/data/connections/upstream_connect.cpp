@@ -48,7 +48,6 @@ bool Upstream::asks_own_redis() const {
 
 void Upstream::dial() {
   if (!has_destination()) return lost(kLostForNoPrimary, true);
-  choose_copies();
   const Target& target = backend_.target();
   if (target.kind != TargetKind::kFar) return dial_near();
   dial_far(target.address, target.node, StreamKind::kCommands, target.epoch);
@@ -395,7 +394,7 @@ bool Upstream::waits_for_sender() {
     return false;
   const Client* const client = owner();
   if (client == nullptr || client->wait != Wait::kNone) return true;
-  // One lost packet pauses an upload for 200 ms, and a request that streams cannot be sent again.
+  // One lost packet pauses an upload for 200 ms, and a request that streams may have no copy.
   if (client->stream && worker_.now_ms() - client->stream->heard_ms < kDrainStallMsMax)
     return false;
   return !client->wire.has_input();

@@ -332,13 +332,18 @@ void Upstream::finish_reply() {
   const Entry entry = queue_.front();
   if (socket_.may_load && type != '-') note_served(entry);
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
-    worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
+    worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.head_of_front(), size);
   // A script may return an error that looks like a refusal by Redis, such as -LOADING. So the
   // script counts as having run, unless Redis is known to be loading.
   const bool ran = entry.write && !entry.bound && entry.runs_script() &&
                    !(socket_.may_load && (socket_.loading || backend_.refusals().loading()));
   const bool keeps = plan.keeps_request && !ran;
-  std::string request(keeps ? queue_.copy_of_front() : std::string_view());
+  std::string request = keeps ? queue_.copy_of_front() : std::string();
+  const auto whole = [&](std::string& reply) -> Reply {
+    if (request.empty()) return {entry, std::move(reply), {}};
+    CopyCharge charge(worker_.copy_budget(), entry.client.index, request.size());
+    return {entry, std::move(reply), std::move(request), std::move(charge)};
+  };
   using Verdict = PositionStamps::Verdict;
   const Verdict verdict = asks_position(entry) ? positions_.stamp(text) : Verdict::kStamped;
   const bool astray = queue_.followed() && role_ != Role::kReplica && is_replicas_tag(entry, text);
@@ -346,7 +351,7 @@ void Upstream::finish_reply() {
   if (entry.injected ? verdict != Verdict::kStamped : verdict == Verdict::kAskAgain) {
     take_unstamped(entry, verdict, text);
   } else if (plan.fate == Fate::kWithhold) {
-    quorum_.keep({entry, std::move(text), std::move(request)});
+    quorum_.keep(whole(text));
   } else if (plan.fate != Fate::kCollect && plan.fate != Fate::kInspect) {
     if (!entry.injected) on_replied(worker_, entry, type, size);
   } else if (entry.topic == Topic::kLogin) {
@@ -354,7 +359,7 @@ void Upstream::finish_reply() {
     if (text.starts_with('*') || text.starts_with('%')) queue_.pop();
     listener_login()->on_reply(login_, text, worker_.now_ms());
   } else {
-    entry.injected ? take_answer(entry, text) : offer({entry, std::move(text), std::move(request)});
+    entry.injected ? take_answer(entry, text) : offer(whole(text));
   }
   after_replies();
   if (winds_down()) return end_if_wound_down();

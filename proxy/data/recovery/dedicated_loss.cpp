@@ -42,18 +42,6 @@ bool can_carry_over(const Client& client, bool handed_over) {
   return subscriptions.complete() && (handed_over || !is_celery_worker(subscriptions));
 }
 
-// Removes and returns the bytes of the last request, which must be wholly unsent. Its entry stays
-// in the queue without bytes, like that of a large request that is about to stream.
-std::string take_last_request(RequestQueue& queue) {
-  std::string taken;
-  queue.rebuild([&](const Entry& entry, bool, std::string& bytes) {
-    if (&entry != &queue.back()) return false;
-    taken = std::exchange(bytes, {});
-    return true;
-  });
-  return taken;
-}
-
 // Whether Redis's next bytes are kUnblockedReply. The bytes are consumed either way.
 bool is_unblocked(Wire& wire) {
   std::string head(kUnblockedReply.size(), ' ');
@@ -170,16 +158,11 @@ void DedicatedUpstream::recover(bool was_ready) {
                         (listener_login() != nullptr && client->session.subscribed);
   const bool handed_over = hand_over_.stopped_sending();
   const bool carries = restores && can_carry_over(*client, handed_over);
-  // No copy is kept of a large request that streams. It can go to the next primary only if a
-  // switchover has held back all of its bytes. An EVALSHA cannot, as its script may be missing
-  // there.
-  const bool held_back = handed_over && !queue_.empty() && queue_.taken() == queue_.begin() &&
-                         !queue_.back().is_evalsha();
-  if ((client->holds_state() && !carries) || (client->stream && !held_back))
-    return end_with_owner();
-  // Set the received part aside. Requeued as a whole request, it would be followed by azimuth's
-  // ROLE, in the middle of the value.
-  const std::string received = client->stream ? take_last_request(queue_) : std::string();
+  // A request that is still arriving can go on at the next primary if its part is kept, or if a
+  // switchover has held back all of it. An EVALSHA cannot, as its script may be missing there.
+  const bool held_back = handed_over && !queue_.empty() && queue_.taken() == queue_.begin();
+  const bool resumes = (queue_.keeps_unfinished() || held_back) && !queue_.back().is_evalsha();
+  if ((client->holds_state() && !carries) || (client->stream && !resumes)) return end_with_owner();
   const ClientRef sender = owner_;
   if (carries) {
     carry_over(*client);
@@ -191,8 +174,7 @@ void DedicatedUpstream::recover(bool was_ready) {
   // If the unfinished request was not queued again, disconnect the client. The bytes that it has
   // yet to send would otherwise be read as new requests.
   if (closed() || queue_.empty() || queue_.back().injected || queue_.back().answered())
-    return backend_.losses().end(*client);
-  send_more({}, received);
+    backend_.losses().end(*client);
 }
 
 bool DedicatedUpstream::abandon_whole() {
@@ -248,9 +230,10 @@ void DedicatedUpstream::carry_over(Client& client) {
   // An EVALSHA may be waiting for a SCRIPT LOAD on another connection, whose reply comes first.
   const bool loads = client.last_was(CommandId::kEvalsha) || client.last_was(CommandId::kEvalshaRo);
   if (loads && transaction_log_.complete() && !client.owed.allows(this) && !client.redirected_to) {
-    TransactionLog log = std::exchange(transaction_log_, {});
+    TransactionLog log(worker_.copy_budget());
+    log.swap(transaction_log_);
     salvage_outstanding(true);
-    transaction_log_ = std::move(log);
+    log.swap(transaction_log_);
     carries_later_ = true;
     return;
   }

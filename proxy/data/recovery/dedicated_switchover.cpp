@@ -137,7 +137,6 @@ void DedicatedUpstream::take_standby() {
   take_connection(*move.standby);
   if (io_.stream() != nullptr) io_.stream()->set_user(*this);
   io_.begin_requests(io_.stream() != nullptr ? io_.stream()->sent() : 0, queue_.sent());
-  choose_copies();
   positions_.want_stamps();
   on_greeting(Greeting::kAccepted, {});
   io_.pause(false);

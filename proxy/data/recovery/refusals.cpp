@@ -12,6 +12,8 @@ namespace {
 
 constexpr uint64_t kAgainMsLeast = 5;
 constexpr uint64_t kAgainMsMost = 100;
+// Large requests wait longer, so that their tries do not keep the worker and Redis busy.
+constexpr size_t kAgainBytesPerMs = 64 * kKiB;
 
 // Whether the state on the client's own connection survives a second try of this request.
 bool state_allows_retry(const Client& client, const Upstream& from, const Entry& entry) {
@@ -19,8 +21,7 @@ bool state_allows_retry(const Client& client, const Upstream& from, const Entry&
   const bool other_state = session.subscribed || session.tracking || client.redirected_to ||
                            client.opaque || client.keep_dedicated;
   // The client's last reply might not come before it has seen the earlier ones.
-  const bool open_ended = client.stream || client.awaits_answer();
-  if (&from != client.dedicated || other_state || open_ended) return false;
+  if (&from != client.dedicated || other_state || client.awaits_answer()) return false;
   return client.transaction.allows_retry(entry, client.dedicated->transaction_log());
 }
 
@@ -113,16 +114,20 @@ bool Refusals::take(Upstream& from, Reply& reply) {
     lose_if_demoted(worker_, followed_refusing_, reply);
     return false;
   }
-  Refused& refused = *client->refused;
-  refused.bytes += sizeof(reply) + reply.text.size() + reply.request.size();
-  refused.replies.push_back(std::move(reply));
-  if (refused.bytes > kCollectedBytesMax) {
-    for (Reply& each : refused.replies) lose_if_demoted(worker_, followed_refusing_, each);
-    let_go(from, *client);
-  } else if (refused.replies.size() == client->owed.count()) {
+  keep(*client, std::move(reply));
+  if (worker_.copy_budget().is_overdrawn(client->self.index)) {
+    give_up(from, *client);
+  } else if (client->refused->replies.size() == client->owed.count()) {
     settle(from, *client);
   }
   return true;
+}
+
+void Refusals::keep(Client& client, Reply reply) {
+  const size_t bytes = sizeof reply + reply.text.size() + reply.request.size();
+  reply.charge = CopyCharge(worker_.copy_budget(), client.self.index, bytes);
+  client.refused->bytes += bytes;
+  client.refused->replies.push_back(std::move(reply));
 }
 
 // True: `reply` is worth another try, and the client's replies are kept from now on.
@@ -135,7 +140,8 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
     return false;
   }
-  if (!client.awaits_answer()) park(client, Wait::kDrain);
+  // A client that is sending a large request is parked when that has arrived.
+  if (!client.awaits_answer() && !client.stream) park(client, Wait::kDrain);
   if (!client.refused) {
     client.refused = std::make_unique<Refused>();
     client.refused->since_us = entry.start_us;
@@ -146,7 +152,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   client.refused->identity = from.identity() ? from.identity()->shared_from_this() : nullptr;
   if (&from == client.dedicated) client.refused->blocked = client.dedicated->blocked();
   if (entry.bound) {  // the answered part of the transaction is outstanding again
-    client.refused->replies = client.dedicated->transaction_log().take();
+    for (Reply& each : client.dedicated->transaction_log().take()) keep(client, std::move(each));
     client.owed.add(&from, static_cast<uint32_t>(client.refused->replies.size()));
   }
   clients_.push_back(client.self);
@@ -162,7 +168,8 @@ void Refusals::settle(Upstream& from, Client& client) {
     lose_if_demoted(worker_, followed_refusing_, refused.replies[i]);
   if (first == refused.replies.size()) return let_go(from, client);
   const uint64_t age_ms = (worker_.now_us() - refused.refused_us) / 1000;
-  const uint64_t delay_ms = std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost);
+  const uint64_t delay_ms =
+      std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost) + refused.bytes / kAgainBytesPerMs;
   refused.due_ms = worker_.now_ms() + delay_ms;
   backend_.retry_in(delay_ms);
   if (&from != client.dedicated) client.owed.forget(&from);
@@ -178,11 +185,21 @@ void Refusals::let_go(Upstream& from, Client& client) {
   for (const Reply& each : refused->replies) from.pass_on(each);
 }
 
+void Refusals::give_up(Upstream& from, Client& client) {
+  for (Reply& each : client.refused->replies) lose_if_demoted(worker_, followed_refusing_, each);
+  let_go(from, client);
+}
+
 void Refusals::on_tick() {
   const uint64_t now_ms = worker_.now_ms();
   for (const ClientRef ref : std::exchange(clients_, {})) {
     Client* const client = worker_.client(ref);
     if (client == nullptr || !client->refused || client->refused->replies.empty()) continue;
+    // The client may be waiting for the kept replies before it sends the rest of its request.
+    if (client->stream && now_ms - client->stream->heard_ms > kDrainStallMsMax) {
+      give_up(*client->dedicated, *client);
+      continue;
+    }
     const uint64_t due_ms = client->refused->due_ms;
     if (due_ms != 0 && due_ms <= now_ms && send_again(*client)) continue;
     clients_.push_back(ref);

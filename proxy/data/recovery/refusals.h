@@ -7,7 +7,7 @@
 //     -> the replies in front of those go to the client, even refusals
 //
 // Invariants: no write that ran is sent again (I6). A client with replies kept here sends nothing
-// new, and they take little more than kCollectedBytesMax (I8). Owned by one worker.
+// new, and they count towards the CopyBudget (I8). Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -44,6 +44,8 @@ class Refusals {
   bool is_temporary(const Client& client, const Reply& reply);
   bool begin(Upstream& from, Client& client, const Reply& reply);
   void settle(Upstream& from, Client& client);
+  void keep(Client& client, Reply reply);
+  void give_up(Upstream& from, Client& client);
   bool send_again(Client& client);
 
   Worker& worker_;

@@ -24,8 +24,8 @@ Upstream* substitute(Backend& backend, Client& client, std::span<const Salvaged>
     bytes += each.bytes.size();
   }
   if (reads.size() != client.owed.count()) return nullptr;
-  ReplicaUpstream* const replica = backend.replica().substitute(client, bytes);
-  return replica != nullptr && replica->can_retain(bytes) ? replica : nullptr;
+  if (!backend.worker().can_keep(client.self, bytes)) return nullptr;
+  return backend.replica().substitute(client, bytes);
 }
 
 // The kind of shared connection that may carry all of one client's `requests`.

@@ -132,7 +132,7 @@ void Upstream::give_away(Cause cause, const Choice& moves) {
     const Client* const client = entry.injected ? nullptr : worker_.client(entry.client);
     if (client == nullptr || !moves(*client, entry)) return;
     copies.push_back({entry, std::string(request)});
-    entry.client = ClientRef();
+    entry.disown();
   });
   reroute(backend_, cause, *this, std::move(copies));
 }
@@ -146,9 +146,7 @@ void Upstream::requeue(Salvaged request) {
   Entry& entry = request.entry;
   // The request was checked when it came, but a write may have been lost since.
   backend_.losses().intercept(entry, request.bytes);
-  const Client* const client = worker_.client(entry.client);
-  if (client == nullptr) return;  // disconnected now, or at an earlier one
-  keep_leased_reads(*client, entry);
+  if (worker_.client(entry.client) == nullptr) return;  // disconnected now, or at an earlier one
   // Redis would not answer a request without bytes, and later replies would go to the wrong
   // clients.
   if (!entry.answered() && request.bytes.empty() && role_ != Role::kDedicated) {

@@ -312,7 +312,7 @@ void ReplicaLoginUpstream::judge_error(const std::string& error) {
   Client* const client = worker_.client(front.client);
   if (client == nullptr) return;
   if (judges_logins() || !is_said_everywhere(error)) return fall_back(*client);
-  queue_.front().client = ClientRef();
+  queue_.front().disown();
   on_whole_reply(worker_, front, error);
 }
 

@@ -155,7 +155,7 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
     sight.reachable = sight.reachable && backend_.judge().own_redis();
   // A read must be retained, to be repeated at the primary if the replica fails.
   sight.too_long = bytes > kReplicaReadBytesMax;
-  if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);
+  if (!sight.too_long && sight.reachable) sight.reachable = worker_.can_keep(client.self, bytes);
   // The lease comes first, so that its offset is not newer than `applied`.
   if (leases_.applies(client)) [[unlikely]]
     sight.lease = places_[seat].near ? leases_.own(epoch_) : leases_.expected(seat);
@@ -253,7 +253,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   if (client.load.heavy() && goes_to_replica(pick)) [[unlikely]] {
     Upstream* const bulk = backend_.pool().bulk_or_wait(client, *chosen);
     if (bulk == nullptr) return nullptr;
-    if (bulk->can_retain(bytes)) chosen = static_cast<ReplicaUpstream*>(bulk);
+    chosen = static_cast<ReplicaUpstream*>(bulk);
   }
   client.waited = false;
   worker_.metrics().count_read(reason);

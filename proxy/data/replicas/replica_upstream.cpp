@@ -323,7 +323,8 @@ void ReplicaUpstream::judge_error(const std::string& error) {
 
 // Redis does not replicate scripts. Returns true if a SCRIPT LOAD was queued for the front request.
 bool ReplicaUpstream::load_missing_script() {
-  const std::vector<std::string_view> args = args_of(queue_.copy_of_front());
+  const std::string request = queue_.copy_of_front();
+  const std::vector<std::string_view> args = args_of(request);
   const ScriptCache::Body body = args.size() > 1 ? backend_.scripts().body(args[1]) : nullptr;
   if (!body || load_denied_ || queue_.front().moves != 0) return false;
   send_script(*body);

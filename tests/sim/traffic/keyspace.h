@@ -18,8 +18,8 @@ constexpr std::size_t kKeySlots = 4;
 constexpr std::array<std::string_view, kKeys> kKeyNames = {"{b}0", "{c}1", "{d}2", "{a}3",
                                                            "{b}4", "{c}5", "{d}6", "{a}7"};
 // Two keys have larger values, whose sizes vary around a threshold in azimuth. For kMediumKey, the
-// threshold is the largest request that azimuth keeps for resending. For kLargeKey, the threshold
-// is the size from which azimuth streams a request instead of buffering it whole.
+// threshold is the size from which azimuth keeps a request by reference. For kLargeKey, the
+// threshold is the size from which azimuth streams a request instead of buffering it whole.
 constexpr std::size_t kMediumKey = 6, kLargeKey = 7;
 
 inline std::optional<std::size_t> key_named(std::string_view name) {
