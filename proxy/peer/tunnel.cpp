@@ -13,7 +13,7 @@ namespace {
 
 constexpr unsigned kNotesPerSecondMax = 20;
 // Shorter than the age of an announced offset, so that batches alone do not make a replica lag.
-constexpr std::uint64_t kTunnelBatchMs = 3;
+constexpr std::uint64_t kTunnelBatchMs = 4;
 constexpr std::size_t kTunnelBatchBytes = 16 * kKiB;
 constexpr const char* kGivenUp =
     "its own Redis gave it up; that one's log says why, for example that its disk is full";

@@ -59,7 +59,7 @@ class TunnelListener {
   void set_release(const ServerRelease& release);
   // Where it could accept nothing, for want of descriptors, it tries again.
   void accept_again();
-  // Lets small writes that come in quick succession gather in `batch` for up to 4 ms. `batch` must
+  // Lets small writes that come in quick succession gather in `batch` for up to 5 ms. `batch` must
   // outlive this listener, and serve no other. Null ends the batches.
   void set_batch(TunnelBatch* batch);
   // Writes all that has gathered.
