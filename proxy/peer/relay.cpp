@@ -293,6 +293,8 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
     if (!finished()) on_queued();
   }
   void on_stream_room() override {
+    // On a thin line, the last read may be long ago although the rest of a reply waits in Redis.
+    if (!subscribes) used_ms_ = uv_now(owner_.loop_);
     if (sync_) tell_priority();
   }
   // Epoch 0 is that of a Redis which the cluster is taking over, and has no safe offset.

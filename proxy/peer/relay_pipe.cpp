@@ -147,7 +147,7 @@ void Pipe::on_readable() {
 }
 
 void Pipe::read_now() {
-  if (stream_ == nullptr || connecting_ || withholds() || has_read_all()) return;
+  if (stream_ == nullptr || connecting_ || withholds() || !socket_.is_open()) return;
   if (asking_) {
     const ssize_t n = socket_->read(scratch_.data(), scratch_.size());
     if (n == -EAGAIN) return;
@@ -169,8 +169,8 @@ void Pipe::read_now() {
   const ssize_t n = socket_->read(scratch_.data(), room);
   if (n == -EAGAIN) return;
   if (n <= 0 && ahead_) {
-    ahead_->read_all = true;
-    update_poll();
+    socket_.close();  // a later reset must not cost the bytes that wait
+    broken_ = hung_up_ = true;
     return on_read_all();
   }
   if (n <= 0) return finish(StreamEnd::kDone);
@@ -276,8 +276,8 @@ void Pipe::finish(StreamEnd end) {
 }
 
 void Pipe::update_poll() {
-  const bool read = !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_ &&
-                    !withholds() && !has_read_all();
+  const bool read =
+      !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_ && !withholds();
   const int events =
       (read ? Wire::kReadable : 0) | (connecting_ || want_write_ ? Wire::kWritable : 0);
   socket_.watch(events, on_poll);

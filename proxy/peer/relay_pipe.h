@@ -120,7 +120,6 @@ class Pipe : public StreamUser {
   void on_readable();
   void read_last_words();
   std::size_t room() const;
-  bool has_read_all() const { return ahead_ && ahead_->read_all; }
   void pass_on(std::string_view bytes);
   void pass_ahead();
   void update_poll();
@@ -147,7 +146,7 @@ class Pipe : public StreamUser {
     std::uint64_t kept_max;
     std::uint64_t brought;  // by the stream. Bytes that are queued later are this node's own.
     OutQueue bytes{OutQueue::kLongTailBytes};
-    bool read_all = false, ends = false;
+    bool ends = false;
   };
   std::unique_ptr<Ahead> ahead_;
   std::uint64_t written_ = 0;
