@@ -171,6 +171,7 @@ void Peers::before_read() {
   Process& process = worker_.process();
   // Only the tunnel's worker can encrypt a batch, so another worker's read would overtake it.
   if (process.tls.tunnel && !tunnel_) return pause_batches();
+  if (worker_.settings().reads.wait_ms == 0) return pause_batches();  // other nodes' reads, too
   const uint64_t now_ms = worker_.now_ms();
   const bool frequent = now_ms - std::exchange(read_ms_, now_ms) < kFrequentMs;
   wake(frequent ? process.tunnel_batch.pause(now_ms + kFrequentMs) : process.tunnel_batch.send());

@@ -228,6 +228,8 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
   }
   bool is(std::uint64_t relay) const { return sync_ && sync_->id() == relay; }
   void on_tick() {
+    // A client that has stopped reading since an earlier switchover must not veto this one.
+    if (hoards_room()) return finish(StreamEnd::kDone);
     if (bulk_ && stream() != nullptr && !owner_.hooks_.spare.keeps_bulk()) {
       bulk_ = false;
       stream()->note(kFewConnectionsNote);

@@ -218,8 +218,14 @@ void Pipe::read_ahead(std::atomic<std::uint64_t>& kept, std::uint64_t kept_max) 
   on_stream_writable();
 }
 
+bool Pipe::hoards_room() const {
+  return ahead_ && ahead_->ends && ahead_->kept >= ahead_->kept_max &&
+         uv_now(loop_) - ahead_->passed_ms > kDeafMsMax;
+}
+
 void Pipe::end_when_passed() {
   ahead_->ends = true;
+  ahead_->passed_ms = uv_now(loop_);
   pass_ahead();
 }
 
@@ -230,6 +236,7 @@ void Pipe::pass_ahead() {
   const std::size_t n = stream_->send(pieces, bytes.fill(pieces, kIovecsMax));
   bytes.consume(n);
   ahead_->kept -= n;
+  if (n != 0) ahead_->passed_ms = uv_now(loop_);
   if (!bytes.empty()) return stream_->await_room();
   if (ahead_->ends) finish(StreamEnd::kDone);
 }

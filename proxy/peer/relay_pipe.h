@@ -99,6 +99,8 @@ class Pipe : public StreamUser {
   virtual void on_read_all() {}
   // Call after on_read_all(). Ends both sides once the stream has taken all bytes.
   void end_when_passed();
+  // Whether it keeps bytes that the stream has not taken for kDeafMsMax, while `kept` is used up.
+  bool hoards_room() const;
   // The stream or read_ahead() has taken them, so a NOTE no longer takes their room.
   virtual void on_passed(std::string_view) {}
   virtual void on_connected() {}
@@ -146,6 +148,7 @@ class Pipe : public StreamUser {
     std::uint64_t kept_max;
     std::uint64_t brought;  // by the stream. Bytes that are queued later are this node's own.
     OutQueue bytes{OutQueue::kLongTailBytes};
+    std::uint64_t passed_ms = 0;  // when the stream last took any of them
     bool ends = false;
   };
   std::unique_ptr<Ahead> ahead_;

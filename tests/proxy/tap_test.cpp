@@ -185,4 +185,14 @@ TEST_CASE("a tap that finds its UNIX socket full wakes for the writes that had n
   CHECK_FALSE(stage.tap.may_lag());
 }
 
+TEST_CASE("writes of a few kilobytes do not each wake a tap on a UNIX socket") {
+  Batching stage(true);
+  const std::string write = "*2\r\n$3\r\nDEL\r\n$4000\r\n" + std::string(4000, 'k') + "\r\n";
+  for (const bool may_lag : {true, false}) {
+    REQUIRE(::send(stage.redis, write.data(), write.size(), 0) == std::ssize(write));
+    stage.tap.catch_up();
+    CHECK(stage.tap.may_lag() == may_lag);
+  }
+}
+
 }  // namespace azimuth::tap_test

@@ -115,7 +115,9 @@ void RedisSocket::read() {
       break;
   }
   if (unix_batch_ == UnixBatch::kOff || total == 0) return;
-  unix_batch_ = total >= kUnixFullBytes ? UnixBatch::kFull : UnixBatch::kGathering;
+  // Redis sends what had no room in large pieces, so a small one shows that it is through.
+  const std::size_t full_bytes = was_full() ? kTcpBatchBytes : kUnixFullBytes;
+  unix_batch_ = total >= full_bytes ? UnixBatch::kFull : UnixBatch::kGathering;
   update_poll();
 }
 
