@@ -5,13 +5,17 @@
 namespace azimuth {
 
 void RequestCopies::push_piece(ClientRef client, const BlockRef& block, std::string_view bytes) {
-  const bool refers = block && budget_->may_refer_to(*block.get(), bytes.size());
+  if (!block || !budget_->may_refer_to(*block.get(), bytes.size())) {
+    const BlockRef own = copy_to_block(bytes);
+    return push_piece(client, own, {own->data(), bytes.size()});
+  }
+  const auto size = static_cast<uint32_t>(bytes.size());
+  budget_->refer_to(*block.get(), size);
+  budget_->take(client.index, kPieceBytes + size);
   Piece& piece = pieces_.push({});
-  piece.block = refers ? block : copy_to_block(bytes);
-  piece.data = refers ? bytes.data() : piece.block->data();
-  piece.size = static_cast<uint32_t>(bytes.size());
-  budget_->refer_to(*piece.block.get(), piece.size);
-  budget_->take(client.index, kPieceBytes + piece.size);
+  piece.block = block;
+  piece.data = bytes.data();
+  piece.size = size;
 }
 
 void RequestCopies::push_front_of(RequestCopies& other, const Entry& entry) {

@@ -25,6 +25,8 @@ class RequestCopies {
   static bool is_small(const Entry& entry) { return entry.size <= kSmallBytesMax; }
 
   explicit RequestCopies(CopyBudget& budget) : budget_(&budget) {}
+  RequestCopies(RequestCopies&&) = default;
+  RequestCopies& operator=(RequestCopies&&) = default;
   CopyBudget& budget() const { return *budget_; }
 
   // `bytes` lie in `block`, or are copied if `block` is null.

@@ -52,8 +52,6 @@ class RequestQueue {
   // then asked with INFO replication instead of ROLE.
   explicit RequestQueue(CopyBudget& budget, bool followed = false)
       : copies_(budget), followed_(followed) {}
-  RequestQueue(const RequestQueue&) = delete;
-  RequestQueue& operator=(const RequestQueue&) = delete;
   ~RequestQueue() { drop_copies(); }
   bool followed() const { return followed_; }
   std::string_view position_question() const {
@@ -95,13 +93,8 @@ class RequestQueue {
   // Queues a request. `bytes` lie in `block`, or are copied if `block` is null. If `keep` is true,
   // the queue retains a copy for resending, even if the budget has no room for it.
   Entry& push(const Entry& entry, const BlockRef& block, std::string_view bytes, bool keep);
-  // Queues a request whose bytes will come by add_to_last(). It is "unfinished" until
-  // finish_last().
-  Entry& push_unfinished(const Entry& entry, bool keep) {
-    unfinished_ = true;
-    return push(entry, {}, {}, keep);
-  }
-  void finish_last() { unfinished_ = false; }
+  // The last request is "unfinished" while its bytes are still coming by add_to_last().
+  void set_unfinished(bool unfinished) { unfinished_ = unfinished; }
   // Whether the last request is unfinished, and all that has arrived of it is retained.
   bool keeps_unfinished() { return unfinished_ && !empty() && back().retained; }
   void drop_copy_of_last();

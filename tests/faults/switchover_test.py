@@ -395,7 +395,7 @@ def transactions_under_load_cross_a_switchover(stage):
 
 @only_azimuth
 def a_large_transaction_left_open_is_told_that_the_primary_moved(stage):
-    with Moved(stage) as moved:
+    with Moved(stage, text=SMALL_TABLE) as moved:
         clients = moved.hearing_errors()
         for client in clients:
             assert client.pipeline(["MULTI"], ["INCR", "n"], *ONE_LARGE) == ["OK", "QUEUED", "QUEUED"]

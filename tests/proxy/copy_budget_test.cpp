@@ -74,7 +74,8 @@ struct Unfinished : Queued {
   std::string arrived;
 
   Unfinished() {
-    queue.push_unfinished(a_write(), true);
+    push(a_write(), "");
+    queue.set_unfinished(true);
     for (const size_t size : {10U, 1000U, 100U, 70'000U, 1U}) {
       const std::string piece(size, static_cast<char>('a' + size % 26));
       const BlockRef block = copy_to_block(piece);
@@ -88,7 +89,7 @@ struct Unfinished : Queued {
 TEST_CASE_METHOD(Unfinished, "a request that arrives in pieces") {
   SECTION("shows its copy only when it is whole") {
     CHECK(queue.copy_of_front().empty());
-    queue.finish_last();
+    queue.set_unfinished(false);
     CHECK(queue.copy_of_front() == arrived);
   }
   SECTION("is sent again as far as it has arrived") {
@@ -97,7 +98,7 @@ TEST_CASE_METHOD(Unfinished, "a request that arrives in pieces") {
     CHECK(all.at(0).bytes == arrived);
   }
   SECTION("I6: is not sent again once it has been sent whole") {
-    queue.finish_last();
+    queue.set_unfinished(false);
     CHECK(salvage(queue, {}).at(0).entry.canned == Canned::kUncertain);
   }
   SECTION("loses its copy when a part is spliced") {

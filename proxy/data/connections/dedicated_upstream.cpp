@@ -301,7 +301,8 @@ void DedicatedUpstream::prove_in_step() {
 void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes) {
   if (queue_.keeps_unfinished()) {
     const uint64_t left = owner()->stream->cursor.body_left();
-    if (!worker_.can_keep(owner_, bytes.size() + left)) queue_.drop_copy_of_last();
+    const bool wanted = wants_copy(queue_.back(), backend_.clustered());
+    if (!wanted || !worker_.can_keep(owner_, bytes.size() + left)) queue_.drop_copy_of_last();
   }
   queue_.add_to_last(block, bytes);
   const Client* const client = opaque_ ? owner() : nullptr;
@@ -337,7 +338,7 @@ size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
 
 void DedicatedUpstream::end_stream(bool well_formed) {
   if (!well_formed) queue_.drop_copy_of_last();
-  queue_.finish_last();
+  queue_.set_unfinished(false);
   ask_tag();
   mark_dirty();
 }

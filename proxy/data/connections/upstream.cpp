@@ -129,8 +129,8 @@ inline bool Upstream::keeps_copy(const Entry& entry, size_t size) {
 
 void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view bytes) {
   const bool keep = keeps_copy(entry, bytes.size());
-  Entry& queued =
-      bytes.empty() ? queue_.push_unfinished(entry, keep) : queue_.push(entry, block, bytes, keep);
+  Entry& queued = queue_.push(entry, block, bytes, keep);
+  if (bytes.empty()) queue_.set_unfinished(true);
   // Whatever a replica is asked, the primary is asked again if that fails.
   if (keep && traits_.at_replica) queued.repeatable = true;
   // CLIENT CACHING is about the next command, so no question of azimuth's may follow it.
@@ -161,10 +161,13 @@ void Upstream::queue_answer(const Entry& entry) {
   mark_dirty();
 }
 
-// Only this tells a refusal from a script that has run, and returns -LOADING itself.
+// Only this tells a refusal from a script that has run, and returns -LOADING itself. For a write
+// that streams to a single Redis, the answer ends the need for a copy.
 void Upstream::ask_if_loaded(const Entry& entry, std::string_view request) {
-  if (!socket_.may_load || !entry.write || !entry.runs_script() || entry.pinned) return;
-  if (identity_->denies_ping && request.empty()) return;
+  if (!socket_.may_load || !entry.write || entry.pinned) return;
+  const bool streams = request.empty();
+  if (!entry.runs_script() && (!streams || backend_.clustered())) return;
+  if (identity_->denies_ping && streams) return;
   send(own_entry(Topic::kLoaded, worker_.now_us()), {},
        identity_->denies_ping ? without_script(request) : std::string(kOwnPing));
 }

@@ -224,6 +224,11 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
     return traits_.leased && socket_.parked_since_ms == 0 && !winds_down();
   }
   bool may_use_redis();
+  // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
+  bool wants_copy(const Entry& entry, bool clustered) const {
+    return entry.repeatable || entry.bound || traits_.at_replica || socket_.may_load ||
+           (entry.write && clustered) || entry.topic == Topic::kTransaction;
+  }
   virtual Unfinished unfinished() { return {}; }
   // The place behind a MULTI that must pass before more is sent (redis/refused_multi.h).
   virtual uint64_t multi_limit() { return RequestQueue::kNoFence; }
@@ -370,13 +375,8 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
   PositionTracker positions_{backend_, *this, queue_, io_};
 
  private:
-  // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
-  bool wants_copy(const Entry& entry, bool clustered) const {
-    return entry.repeatable || entry.bound || traits_.at_replica || socket_.may_load ||
-           (entry.write && clustered) || entry.topic == Topic::kTransaction;
-  }
   bool keeps_copy(const Entry& entry, size_t size);
-  // Queues PING in front of a script, if Redis may be loading. `request` is empty if it streams.
+  // Queues PING in front of some writes, if Redis may be loading. `request` is empty if it streams.
   void ask_if_loaded(const Entry& entry, std::string_view request);
   // Gives a request that is answered() its place among the replies.
   void queue_answer(const Entry& entry);

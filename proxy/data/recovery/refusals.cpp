@@ -196,7 +196,9 @@ void Refusals::on_tick() {
     Client* const client = worker_.client(ref);
     if (client == nullptr || !client->refused || client->refused->replies.empty()) continue;
     // The client may be waiting for the kept replies before it sends the rest of its request.
-    if (client->stream && now_ms - client->stream->heard_ms > kDrainStallMsMax) {
+    const bool sends = client->stream && client->wait == Wait::kNone;
+    if (sends && client->dedicated != nullptr &&
+        now_ms - client->stream->heard_ms > kDrainStallMsMax) {
       give_up(*client->dedicated, *client);
       continue;
     }

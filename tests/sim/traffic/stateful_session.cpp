@@ -281,9 +281,10 @@ std::int64_t StatefulSession::any_timeout_ms() {
 }
 
 // Returns a new write id. The id determines the size of the value, and most ids with large values
-// are skipped because they slow the run.
+// are skipped because they slow the run. A session that must stay connected gets only small values.
 WriteId StatefulSession::new_write() {
   const WriteId id = simulation_.new_write();
+  if (promises_.stays && key_of(id) >= kMediumKey) return new_write();
   return key_of(id) != kLargeKey || random_.chance(0.05) ? id : new_write();
 }
 
