@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "conf/limits.h"
+#include "health/base/beat.h"
 #include "health/base/wire.h"
 
 namespace azimuth::impairment {
@@ -114,6 +115,10 @@ void Prober::on_tick(Instant now) {
   next_tick_ = now + (quick ? kQuickEvery : kCalmEvery);
   if (votes_) quick ? probe_all(now, doubtful) : probe_one(now);
   if (member_) judge_self(now);
+}
+
+void Prober::on_beat(Instant now) {
+  if (now >= quick_until_) next_tick_ = join_beat(now, next_tick_, kCalmEvery);
 }
 
 void Prober::probe(Instant now, const std::string& id, Path& path, bool large) {

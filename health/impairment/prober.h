@@ -4,8 +4,8 @@
 // all voters probe quickly and report their counts of bad probes (tallies). A member judges itself
 // from those reports.
 //
-// Invariants: while all is well, a node sends two probes a second, however many nodes there are. A
-// datagram that does not decode changes nothing. Pure; owned by the control thread.
+// Invariants: while all is well, a node sends two or three probes a second, however many nodes
+// there are. A datagram that does not decode changes nothing. Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -64,6 +64,9 @@ class Prober {
   OwnTransfers& transfers() { return transfers_; }
   void on_message(Instant now, std::string_view from, const Message& message);
   void on_tick(Instant now);
+  // While all is well, makes the next probe due now if it is due soon (health/base/beat.h). The
+  // beat must come from this node's own timer, or the probes would miss the other node's stalls.
+  void on_beat(Instant now);
 
   Instant next_wakeup() const { return targets_.empty() && !impairment_ ? kNever : next_tick_; }
   [[nodiscard]] Outbox take_outbox() { return std::exchange(outbox_, {}); }

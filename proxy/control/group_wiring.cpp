@@ -113,10 +113,7 @@ Group::Hooks GroupWiring::group_hooks() {
     process_.post_to_workers([allowed](Worker& each) { each.peers().allow_batches(allowed); });
   };
   hooks.lets_tap_batch = std::bind_front(&TunnelBatch::lets_tap_batch, &process_.tunnel_batch);
-  hooks.on_proof = [this](Instant asked, Position position) {
-    process_.post_to_workers(
-        [=](Worker& each) { each.backend().replica().on_proof(asked, position); });
-  };
+  hooks.on_proof = std::bind_front(&ProofBoard::set, &process_.proofs);
   hooks.on_beat = hooks_.on_beat;
   hooks.on_announced = [this](Position position) {
     process_.floor.raise(position);

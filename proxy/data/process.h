@@ -23,6 +23,7 @@
 #include "proxy/base/node_floor.h"
 #include "proxy/base/open_work.h"
 #include "proxy/base/ping_board.h"
+#include "proxy/base/proof_board.h"
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
 #include "proxy/base/shard_counts.h"
@@ -64,6 +65,7 @@ struct Process {
   std::atomic<uint64_t> synced_epoch{0};
   DirectoryBoard directory;
   PingBoard pings;
+  ProofBoard proofs;
   Scopes scopes;
   NodeFloor floor;
   SubscriptionBoard subscriptions;

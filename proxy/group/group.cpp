@@ -343,19 +343,19 @@ void Group::take_leadership(Instant now) {
   if (std::ranges::any_of(outbox.sends, is_beat)) beat(now);
 }
 
-// Starts the periodic work that is nearly due (health/base/beat.h). The probes for impairment keep
-// their own times: a probe that follows a Renew would always find the primary's node running.
+// Starts the periodic work that is nearly due (health/base/beat.h). Only the leader probes for
+// impairment here: a probe that is prompted by a Renew would always find the leader running.
 void Group::beat(Instant now) {
   gossip_.on_beat(now);
   take_gossip(now);
   proofs_.on_beat(now);
-  if (!published_.leading) poll_in_beat(now);
+  published_.leading ? probes_.on_beat(now) : poll_in_beat(now);
 }
 
 // The primary's node polls a moment later, when a replica's request for a proof wakes Redis anyway.
+// The check of users and settings goes with the pilot's poll, so that one wake-up serves both.
 void Group::poll_in_beat(Instant now) {
-  config_.on_beat(now);
-  if (redis_.started()) redis_.control().on_beat(now);
+  if (!redis_.started() || redis_.control().on_beat(now)) config_.on_beat(now);
   hooks_.on_beat(now);
 }
 

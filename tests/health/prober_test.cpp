@@ -299,4 +299,18 @@ TEST_CASE("I17: one complaint is not enough, and other regions make none") {
   CHECK(zones.run(20'000).empty());
 }
 
+TEST_CASE("a beat brings a calm probe forward, but leaves the quick probes alone") {
+  Zones zones({"a", "b", "c"});
+  impairment::Prober& prober = zones.probers["a"];
+  zones.run(1000);
+  const Instant beat = prober.next_wakeup() - milliseconds(20);
+  prober.on_beat(beat);
+  CHECK(prober.next_wakeup() == beat);
+  prober.on_message(beat, "b", {.kind = Message::Kind::kReport, .doubtful = true});
+  prober.on_tick(beat);
+  const Instant quick = prober.next_wakeup();
+  prober.on_beat(quick - milliseconds(20));
+  CHECK(prober.next_wakeup() == quick);
+}
+
 }  // namespace azimuth::prober_test

@@ -37,7 +37,10 @@ bool is_hurt_by_batches(const Session& session, const ReadSettings& reads) {
 }  // namespace
 
 Replica::Replica(Backend& backend)
-    : worker_(backend.worker()), backend_(backend), sample_(std::random_device()()) {
+    : worker_(backend.worker()),
+      backend_(backend),
+      board_(worker_.process().proofs),
+      sample_(std::random_device()()) {
   timer_.open(worker_.loop(), [this] { on_timer(); });
   started_ms_ = monotonic_next_ms();
 }
@@ -106,7 +109,9 @@ void Replica::move(uint8_t seat, Place place) {
   }
 }
 
-void Replica::on_proof(Instant asked, Position position) {
+void Replica::fetch_proof() const {
+  const auto [number, asked, position] = board_.get();
+  fetched_proof_ = number;
   const auto age_ms = static_cast<uint64_t>((clock_now() - asked).ms) + 1;
   if (age_ms < worker_.now_ms()) freshness_.add(worker_.now_ms() - age_ms, position);
 }
@@ -166,14 +171,14 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
     sight.applied = *upstream->stamped_offset();
   }
   sight.current =
-      freshness_.current(epoch_, now, settings.reads.lag_ms_max, settings.reads.lag_bytes_max);
+      freshness().current(epoch_, now, settings.reads.lag_ms_max, settings.reads.lag_bytes_max);
   // A busy primary gives no proofs. A read lease stands in for them, since its floor covers the
   // primary's replication stream.
   if (!sight.current && sight.lease.standing != LeaseStanding::kExempt) sight.current = 0;
   // A bound in writes cannot be checked here: only the primary knows its current count.
   if (client.session.consistency == Consistency::kBoundedStaleness &&
       !client.session.bound_in_writes) {
-    sight.bound = freshness_.needed(epoch_, now, client.session.staleness_bound);
+    sight.bound = freshness().needed(epoch_, now, client.session.staleness_bound);
   }
   return sight;
 }
@@ -329,13 +334,13 @@ bool Replica::complete_floor(Client& client) {
   bool covered = false;
   if (client.scope != nullptr && spans_node(client.session.scope) && !client.scope->sight().whole &&
       client.scope->last() == 1) {
-    const std::optional<uint64_t> offset = freshness_.needed(epoch_, started_ms_, 0);
+    const std::optional<uint64_t> offset = freshness().needed(epoch_, started_ms_, 0);
     if (offset) client.scope->place({epoch_, *offset}, 0, 1);
     covered = offset.has_value();
   }
   Position& floor = client.session.floor;
   if (client.sightings == generation_ || client.sightings == 0) return covered;
-  const std::optional<uint64_t> offset = freshness_.needed(epoch_, generation_ms_, 0);
+  const std::optional<uint64_t> offset = freshness().needed(epoch_, generation_ms_, 0);
   if (!offset || (floor != Position{} && floor.epoch != epoch_)) return covered;
   floor = std::max(floor, Position{epoch_, *offset});
   client.sightings = generation_;
@@ -468,7 +473,7 @@ void Replica::ask_for_proof() {
   uint32_t bound_ms = worker_.settings().reads.lag_ms_max;
   if (tightest_bound_ms_ != 0) bound_ms = std::min(bound_ms, tightest_bound_ms_);
   const bool proved =
-      !followed && every == kProofEveryMs && freshness_.needed(epoch_, now + 2 * every, bound_ms);
+      !followed && every == kProofEveryMs && freshness().needed(epoch_, now + 2 * every, bound_ms);
   if (proved && now - polled_ms_ < kSparingIdleMsMax / 4) return;
   if (primary.ready()) primary.ask_offset();
   polled_ms_ = now;

@@ -39,6 +39,7 @@
 
 #include "conf/instant.h"
 #include "proxy/base/event_loop.h"
+#include "proxy/base/proof_board.h"
 #include "proxy/data/clients/parking.h"
 #include "proxy/data/replicas/lease_check.h"
 #include "proxy/net/socket.h"
@@ -117,11 +118,13 @@ class Replica {
             const Scope::Sight& shared, bool blocks = false, std::size_t bytes = 0) const;
 
   LeaseCheck& leases() { return leases_; }
-  Freshness& freshness() { return freshness_; }
-  const Freshness& freshness() const { return freshness_; }
-  // Takes a proof that this member's control thread has obtained
-  // (proxy/group/replication/proofs.h).
-  void on_proof(Instant asked, Position position);
+  // The proofs, with the newest one from this member's control thread. Call it at each tick too, so
+  // that no proof is missed: a replica reaches an older proof's offset sooner.
+  Freshness& freshness() const {
+    if (board_.number() != fetched_proof_) [[unlikely]]
+      fetch_proof();
+    return freshness_;
+  }
   // The reads that are reported to the primary by TOUCH, for its eviction policy.
   ReadSample& sample() { return sample_; }
   // A connection to the replica has ended, so the next may reach another process. If it `failed` to
@@ -169,6 +172,7 @@ class Replica {
   void note_reader(const Client& client);
   void on_timer();
   void start_timer(bool anew = false);
+  void fetch_proof() const;
   void ask_for_proof();
   void count_reads();
 
@@ -188,7 +192,9 @@ class Replica {
   std::uint64_t avoided_until_ms_ = 0;
   bool choose_anew_ = false;
   Reason last_detour_ = Reason::kNotReady;  // why a read last went to the primary
-  Freshness freshness_;
+  const ProofBoard& board_;
+  mutable std::uint64_t fetched_proof_ = 0;  // its number on `board_`
+  mutable Freshness freshness_;              // to be used through freshness()
   LeaseCheck leases_{worker_};
   ReadSample sample_;
   std::uint64_t ticked_ms_ = 0;

@@ -33,6 +33,11 @@ void PathProbes::on_datagram(Instant now, const Envelope& envelope) {
   }
 }
 
+void PathProbes::on_beat(Instant now) {
+  prober_.on_beat(now);
+  if (prober_.next_wakeup() <= now) timer_.start(0);
+}
+
 void PathProbes::on_timer() {
   const Impairment before = impairment();
   prober_.on_tick(clock_now());

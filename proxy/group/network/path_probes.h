@@ -25,6 +25,7 @@ class PathProbes {
   void set_voters(const Electorate& electorate);
   void set_avoided(bool avoided) { prober_.set_avoided(avoided); }
   impairment::OwnTransfers& transfers() { return prober_.transfers(); }
+  void on_beat(Instant now);  // see Prober::on_beat()
   void on_datagram(Instant now, const Envelope& envelope);
   void close() { timer_.close(); }
 

@@ -126,10 +126,12 @@ void RedisControl::on_tunnel_port(const TunnelPort& port) {
   carry_out();
 }
 
-void RedisControl::on_beat(Instant now) {
-  tap_.on_beat(now);
+bool RedisControl::on_beat(Instant now) {
   pilot_.on_beat(now);
+  const bool polls = pilot_.next_wakeup() <= now;
+  if (polls || pilot_.facts().master) tap_.on_beat(now);
   carry_out();
+  return polls;
 }
 
 void RedisControl::set_settings(const RedisSettings& settings) {
@@ -239,6 +241,7 @@ void RedisControl::carry_out(bool only_offset) {
     // previous PSYNC. Redis's backlog may no longer hold that position, and Redis would then fork
     // for a full resync.
     if (!tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
+    tap_.set_primary(facts.master);
     tap_.set_wanted(outbox.want_tap);
     const std::uint64_t tunnel = outbox.want_tunnel_epoch;
     if (tunnel != wanted_tunnel_) hooks_.on_want_tunnel(wanted_tunnel_ = tunnel);

@@ -76,8 +76,8 @@ class RedisControl {
   void set_order(const RedisOrder& order);
   void on_tunnel_port(const TunnelPort& port);
   // Sends the poll and the tap's ACK before the loop sleeps, if they are due soon
-  // (health/base/beat.h).
-  void on_beat(Instant now);
+  // (health/base/beat.h). Returns true if the poll is.
+  bool on_beat(Instant now);
   // Call after a reload. A new login applies to the next connection. If the current connection does
   // not work, it is replaced at once.
   void set_settings(const RedisSettings& settings);

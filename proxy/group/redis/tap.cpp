@@ -18,6 +18,8 @@ namespace {
 // The interval between the tap's ACKs. It must be well below min-replicas-max-lag (one second), or
 // Redis would refuse writes. It is also far below repl-timeout.
 constexpr Duration kAckInterval = milliseconds(300);
+// A replica takes no writes, so its tap acknowledges only as often as the pilot polls.
+constexpr Duration kReplicaAckInterval = milliseconds(500);
 constexpr Duration kStartInterval = milliseconds(20);
 constexpr Duration kAskAgainAfter = milliseconds(100);
 // Batching starts when two reads are at most this far apart. With rarer writes, the batch timer
@@ -69,7 +71,7 @@ void Tap::set_wanted(bool wanted) {
 }
 
 void Tap::on_beat(Instant now) {
-  if (attached() && join_beat(now, acknowledged_ + kAckInterval, kAckInterval) <= now)
+  if (attached() && join_beat(now, acknowledged_ + ack_interval(), ack_interval()) <= now)
     arm_timer(milliseconds(0));
 }
 
@@ -263,10 +265,12 @@ void Tap::start_stream() {
   if (phase_ == Phase::kStream) hooks_.on_applied(applied_, {});
 }
 
+Duration Tap::ack_interval() const { return primary_ ? kAckInterval : kReplicaAckInterval; }
+
 void Tap::acknowledge() {
   acknowledged_ = clock_now();
   if (hooks_.may_ack()) command({"REPLCONF", "ACK", "0"});
-  arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
+  arm_timer(awaiting_start_ ? kStartInterval : ack_interval());
 }
 
 }  // namespace azimuth

@@ -58,6 +58,8 @@ class Tap {
   // Sets the position for the next connection's PSYNC, so that a partial resync is enough.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
+  // Says whether Redis is a primary, which needs frequent ACKs to stay writable.
+  void set_primary(bool primary) { primary_ = primary; }
   // Makes the next ACK due now, if it is due soon (health/base/beat.h).
   void on_beat(Instant now);
   // Turns reading in batches on or off. No hook runs inside this call. If batching is turned off
@@ -98,6 +100,7 @@ class Tap {
   void on_copy_head(const std::string& line);
   void skip_copy(std::string_view& bytes);
   void start_stream();
+  Duration ack_interval() const;
   void acknowledge();  // sends REPLCONF ACK if may_ack() allows, and schedules the next ACK
   void command(std::vector<std::string> words) { client_.send({std::move(words)}); }
   void end();
@@ -110,7 +113,7 @@ class Tap {
   RedisClient client_;
   TlsTarget tls_;
   bool closing_ = false;
-  bool wanted_ = false;
+  bool wanted_ = false, primary_ = true;
   Phase phase_ = Phase::kAway;
   Backoff backoff_;
 
