@@ -81,12 +81,13 @@ def make_pipelines() -> list[bytes]:
             for _ in range(PIPELINES)]
 
 
-def flood(sockets: list[socket.socket], pipelines: list[bytes], seconds: float, per_s_max: float) -> list[int]:
-    """Lets each socket send one pipeline after another, and returns the replies to the INCRs that came in time."""
-    counts, turns, idle = [], itertools.cycle(pipelines), collections.deque(sockets)
+def flood(sockets: list[socket.socket], pipelines: list[bytes], seconds: float, per_s_max: float) -> tuple[float, int]:
+    """Lets each socket send one pipeline after another. Returns how many pipelines were acknowledged, including parts
+    of pipelines, and the highest reply to an INCR."""
+    turns, idle = itertools.cycle(pipelines), collections.deque(sockets)
     unsent: dict[socket.socket, memoryview] = {}
     received: dict[socket.socket, bytes] = {}
-    began, sent = time.monotonic(), 0
+    began, sent, replies, highest = time.monotonic(), 0, 0, 0
     with selectors.DefaultSelector() as selector:
         while (elapsed := time.monotonic() - began) < seconds:
             while idle and sent / per_s_max <= elapsed:
@@ -104,11 +105,12 @@ def flood(sockets: list[socket.socket], pipelines: list[bytes], seconds: float, 
                 more = sock.recv(65536)
                 assert more and b"-" not in more, f"a writer got {more[-200:]!r}"
                 received[sock] += more
+                replies += more.count(b"\n")
                 if received[sock].count(b"\n") > SETS_PER_PIPELINE:
-                    counts.append(int(received[sock].rpartition(b":")[2]))
+                    highest = max(highest, int(received[sock].rpartition(b":")[2]))
                     selector.unregister(sock)
                     idle.append(sock)
-    return counts
+    return replies / (SETS_PER_PIPELINE + 1), highest
 
 
 def highest_count(replicas: list[netns.PlacedRedis]) -> int:
@@ -126,10 +128,11 @@ def cut_under_flood(started: contextlib.AbstractContextManager[Group], pipelines
         with group.home.hub.inside():
             switch = stack.enter_context(socket.socket())
         sockets = [stack.enter_context(group.connect()).sock for _ in range(CLIENTS)]
-        counts = flood(sockets, pipelines, seconds, mb_per_s_max / mb)
+        acknowledged, highest = flood(sockets, pipelines, seconds, mb_per_s_max / mb)
         # Take the cable down at once. In the time that `ip link` needs to start, the replicas would catch up.
         fcntl.ioctl(switch, SIOCSIFFLAGS, struct.pack("16sH22x", group.home.cable.encode(), 0))
-        return Cut(len(counts) * mb / seconds, max(0, max(counts) - highest_count(group.replicas)) * mb)
+        lost = max(0, highest - highest_count(group.replicas))
+    return Cut(acknowledged * mb / seconds, lost * mb)
 
 
 def rows_of(stage: Stage, setup: Setup, pipelines: list[bytes]) -> Iterator[list[str]]:
