@@ -1,3 +1,5 @@
+// Large because one Relay carries commands, reads or a tunnel, and a stream of commands goes
+// through lapses, switchovers and changes of durability.
 #include "proxy/peer/relay.h"
 
 #include <algorithm>

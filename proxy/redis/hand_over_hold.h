@@ -129,10 +129,9 @@ class HandOverHold {
       const bool plain = entry.topic == Topic::kNone && entry.kind == EntryKind::kReply;
       return !plain && !entry.bound && entry.topic != Topic::kTransaction;
     };
-    return queue_.sent() == queue_.fence() && queue_.find(is_special).index == queue_.size() &&
-           queue_.find([&](const Entry&, uint64_t place) {
-                   return place >= queue_.sent();
-                 }).place == queue_.sent();
+    const auto is_unsent = [&](const Entry&, uint64_t place) { return place >= queue_.sent(); };
+    return queue_.sent() == queue_.fence() && queue_.find(is_unsent).place == queue_.sent() &&
+           queue_.find(is_special).index == queue_.size();
   }
 
  private:

@@ -1,6 +1,6 @@
 """Tests that a switchover waits for no reply that has begun, and that the former primary finishes it (I16 in
 session/invariants.md)."""
-# load: 20 s, 60 % of a core
+# load: 25 s, 50 % of a core
 import contextlib
 import socket
 from typing import Any
@@ -136,8 +136,8 @@ def writes_behind_downloads_outlast_a_switchover(stage: Stage) -> None:
 
 @only_azimuth
 def a_failover_ends_the_replies_that_were_read_ahead(stage: Stage) -> None:
-    """The switchover is abandoned, because the replicas apply nothing. The primary's Redis then dies with the only
-    copy of a write, whose reply its node still holds."""
+    """The switchover is abandoned, because the successor applies nothing. The primary's Redis then dies, while its
+    node still holds the reply to a write. The line is so thin that the switchover's notes take a second."""
     value = stage.random.randbytes(1_000_000)
     with Regions(stage, ["z1", "z2", "z3"], sidecars=["z4s"], between_zones=True) as cluster, \
             cluster["z4s"].client(timeout=60) as client:
@@ -151,6 +151,8 @@ def a_failover_ends_the_replies_that_were_read_ahead(stage: Stage) -> None:
             reply = str(operator.cmd("AZIMUTH", "SWITCHOVER", "z2"))
             in_time("did not catch up in time" in reply, reply)
             assert heir.cmd("CLIENT", "UNPAUSE") == "OK"
+        cluster.write(cluster["z4s"], "other", "client")
+        in_time("no longer the primary" not in cluster["z4s"].log(), "the switchover has ended the download")
         primary.redis.kill()
         cluster.wait_primary(but=primary)
         cluster.shape("z4")

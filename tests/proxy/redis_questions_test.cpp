@@ -421,8 +421,8 @@ TEST_CASE_METHOD(Holds, "I7: replies are read ahead only for plain requests that
   CHECK(hand_over.has_sent_only_plain());
   SECTION("a request in front of the fence is unsent") { queue.set_fence(queue.end()); }
   SECTION("a command may block") {
-    send(RequestQueue::kNoFence);
-    queue.set_fence(queue.sent());
+    queue.set_fence(queue.end());
+    send();
   }
   SECTION("a request is cut off") {
     queue.back().topic = Topic::kNone;
