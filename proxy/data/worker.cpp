@@ -65,7 +65,7 @@ void Worker::end_turn() {
 
 void Worker::on_tick() {
   slowlog_budget_ = kSlowlogEntriesPerTickMax;
-  backend_.replica().freshness();
+  backend_.replica().freshness();  // fetches the newest proof
   backend_.on_tick(now_ms());
   if (shards_) shards_->on_tick();
   peers_.on_tick();

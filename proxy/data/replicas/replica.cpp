@@ -39,7 +39,7 @@ bool is_hurt_by_batches(const Session& session, const ReadSettings& reads) {
 Replica::Replica(Backend& backend)
     : worker_(backend.worker()),
       backend_(backend),
-      board_(worker_.process().proofs),
+      proofs_{worker_.process().proofs},
       sample_(std::random_device()()) {
   timer_.open(worker_.loop(), [this] { on_timer(); });
   started_ms_ = monotonic_next_ms();
@@ -110,10 +110,10 @@ void Replica::move(uint8_t seat, Place place) {
 }
 
 void Replica::fetch_proof() const {
-  const auto [number, asked, position] = board_.get();
-  fetched_proof_ = number;
+  const auto [number, asked, position] = proofs_.board.get();
+  proofs_.fetched = number;
   const auto age_ms = static_cast<uint64_t>((clock_now() - asked).ms) + 1;
-  if (age_ms < worker_.now_ms()) freshness_.add(worker_.now_ms() - age_ms, position);
+  if (age_ms < worker_.now_ms()) proofs_.known.add(worker_.now_ms() - age_ms, position);
 }
 
 void Replica::on_lost(uint8_t seat, bool failed, uint64_t read_by_ms) {

@@ -121,9 +121,9 @@ class Replica {
   // The proofs, with the newest one from this member's control thread. Call it at each tick too, so
   // that no proof is missed: a replica reaches an older proof's offset sooner.
   Freshness& freshness() const {
-    if (board_.number() != fetched_proof_) [[unlikely]]
+    if (proofs_.board.number() != proofs_.fetched) [[unlikely]]
       fetch_proof();
-    return freshness_;
+    return proofs_.known;
   }
   // The reads that are reported to the primary by TOUCH, for its eviction policy.
   ReadSample& sample() { return sample_; }
@@ -192,9 +192,11 @@ class Replica {
   std::uint64_t avoided_until_ms_ = 0;
   bool choose_anew_ = false;
   Reason last_detour_ = Reason::kNotReady;  // why a read last went to the primary
-  const ProofBoard& board_;
-  mutable std::uint64_t fetched_proof_ = 0;  // its number on `board_`
-  mutable Freshness freshness_;              // to be used through freshness()
+  mutable struct {
+    const ProofBoard& board;
+    std::uint64_t fetched = 0;  // the number of the last proof from `board`
+    Freshness known = {};       // to be used through freshness()
+  } proofs_;
   LeaseCheck leases_{worker_};
   ReadSample sample_;
   std::uint64_t ticked_ms_ = 0;
