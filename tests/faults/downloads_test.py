@@ -179,5 +179,27 @@ def replies_that_the_primary_cannot_keep_are_awaited(stage: Stage) -> None:
             expect_replies(client, 0, [value] * copies, 1, 2)
 
 
+@only_azimuth
+def a_stalled_client_does_not_keep_the_room_for_later_switchovers(stage: Stage) -> None:
+    """The room for reading ahead is 24 MiB here, and the stalled client's replies take most of it."""
+    value = stage.random.randbytes(1_000_000)
+    with Regions(stage, ["z1", "z2", "z3"], sidecars=["z4s"], between_zones=True, start=False) as cluster:
+        for name in ("z1", "z4s"):
+            cluster[name].more_text = "[limits]\nbuffered_bytes_max = 67108864\nclient_output_bytes_max = 4194304"
+        cluster.up()
+        cluster.write(cluster["z1"], "large", value)
+        with cluster["z4s"].client() as stalled, cluster["z4s"].client(timeout=60) as client:
+            assert stalled.cmd("WATCH", "w") == "OK"
+            run_behind_download(cluster, stalled, [["MGET", *["large"] * 25], ["MULTI"], ["INCR", "a"], ["EXEC"]], "a")
+            cluster.switch_over(cluster["z1"], "z2")
+            cluster.switch_over(cluster["z2"], "z1")
+            cluster.shape_way("z1", "z4", delay_ms=3, mbit=6, queue_ms=20)
+            run_behind_download(cluster, client, [["DEL", "x"], ["MGET", *["large"] * 16], ["INCR", "n"]], "n")
+            cluster.switch_over(cluster["z1"], "z2")
+            cluster.shape("z4")
+            expect_replies(client, 0, [value] * 16, 1)
+            assert len(stalled.read_to_end()) < 25 * len(value)
+
+
 if __name__ == "__main__":
     regions.run(__doc__)
