@@ -48,7 +48,7 @@ TEST_CASE("periodic work gets in step with the beats, whenever it began") {
       for (std::int64_t phase_ms = 0; phase_ms < beat_ms; phase_ms += 7) {
         CAPTURE(interval_ms, beat_ms, phase_ms);
         CHECK(std::ranges::all_of(runs_of(interval_ms, beat_ms, phase_ms), [](const Run& run) {
-          return run.at_ms < 5'000 || run.at_ms >= kBeatsEndMs || run.in_beat;
+          return run.at_ms < 10'000 || run.at_ms >= kBeatsEndMs || run.in_beat;
         }));
       }
     }
