@@ -7,6 +7,8 @@
 // offset, counted from when the queue was last emptied. An entry that azimuth answers itself has a
 // place but no bytes. The "fence" is a place beyond which nothing may be sent.
 //
+// Large because the entries, their unsent bytes and their copies must change together.
+//
 // Invariants: sent() <= taken() <= end(). begin() <= sent(), unless Redis has answered a request
 // before all of it had left. Pure.
 #pragma once
