@@ -24,7 +24,7 @@ constexpr Duration kStartInterval = milliseconds(20);
 constexpr Duration kAskAgainAfter = milliseconds(100);
 // Batching starts when two reads are at most this far apart. With rarer writes, the batch timer
 // would cost more than batching saves.
-constexpr Duration kBatchGapMax = milliseconds(4);
+constexpr Duration kBatchGapMax = milliseconds(5);
 // The longest time for which input stays unread in the socket. Normally the input is read sooner,
 // by the timer that announces the primary's offset to other nodes (Announcer in
 // replication/proofs.h).
