@@ -2,8 +2,8 @@
 // copies draw on one budget of bytes, wherever they are: in a connection's queue, in the log of an
 // open transaction, or among refused requests.
 //
-// A client may hold only as much as it leaves free. So one client gets at most half of the budget,
-// and a small request still finds room when many clients send large ones.
+// A client may hold only as much as it leaves free, so one client gets at most half of the budget.
+// Its first kOwnBytes are always granted, so others cannot take the room of its small requests.
 //
 // A large copy is a reference to the block that the request was received in. The rest of such a
 // block is "slack". It stays in memory with the copy, so it has a bound of its own (I8).
@@ -25,6 +25,9 @@ namespace azimuth {
 // A `client` is the index of a ClientRef. Any value is valid.
 class CopyBudget {
  public:
+  // With all accounts in use, these can exceed the budget by 16 MiB.
+  static constexpr size_t kOwnBytes = 4 * kKiB;
+
   // Derives one worker's budget from the node's limits. Copies that exist stay.
   void set_limit(uint64_t buffered_bytes_max, uint64_t memory_bytes, size_t workers) {
     const uint64_t of_node = std::min(buffered_bytes_max, memory_bytes / 2) / kCopyBudgetShare;
@@ -35,12 +38,14 @@ class CopyBudget {
 
   // How many further bytes may be kept for `client`.
   size_t room(uint32_t client) const {
-    const size_t taken = used_ + held_[client % kAccounts];
-    return taken < limit_ ? (limit_ - taken) / 2 : 0;
+    const size_t held = held_[client % kAccounts];
+    const size_t shared = (limit_ - std::min(limit_, used_ + held)) / 2;
+    return shared >= kOwnBytes ? shared : std::max(shared, kOwnBytes - std::min(kOwnBytes, held));
   }
   // Whether `client` holds more than room() could ever have granted, or the budget is exceeded.
   bool is_overdrawn(uint32_t client) const {
-    return held_[client % kAccounts] > limit_ / 2 || used_ > limit_;
+    const size_t held = held_[client % kAccounts];
+    return held > limit_ / 2 || (used_ > limit_ && held > 2 * kOwnBytes);
   }
   // Counts `bytes` even if there is no room for them.
   void take(uint32_t client, size_t bytes) {

@@ -89,9 +89,18 @@ def large_requests_wait_while_redis_loads(stage: Stage) -> None:
 
 @only_azimuth
 def i6_a_large_script_that_says_loading_runs_once(stage: Stage) -> None:
-    with stage.azimuth(stage.redis()).connect() as client:
-        script = "redis.call('INCR', 'n'); return redis.error_reply('LOADING the cache')"
-        assert client.cmd("EVAL", script, 0, value_of(500_000)) == "LOADING the cache"
+    """Redis is loading when the upload begins, and has loaded when it ends."""
+    redis, text = stage.redis(), "LOADING Redis is loading the dataset in memory"
+    request = encode(["EVAL", f"redis.call('INCR', 'n'); return redis.error_reply('{text}')", 0, value_of(200_000)])
+    with stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"]).connect() as client:
+        assert client.cmd("PING") == "PONG"
+        with loading(redis) as admin:
+            client.send_raw(request[:100_000])
+            wait_until(lambda: re.search(rb"qbuf=\d{5}", admin.cmd("CLIENT", "LIST")), what="Redis has the first half")
+        with redis.connect() as direct:
+            wait_until(lambda: direct.cmd("PING") == "PONG", what="Redis has loaded")
+        client.send_raw(request[100_000:])
+        assert client.read() == text
         assert client.cmd("GET", "n") == b"1"
 
 

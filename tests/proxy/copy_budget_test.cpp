@@ -33,8 +33,10 @@ TEST_CASE("I8: greedy clients leave room in the budget for copies") {
   for (uint32_t client = 1; client < 1000; ++client) {
     while (budget.room(client) >= size) budget.take(client, size);
   }
-  CHECK(budget.used() <= budget.limit());
-  CHECK(budget.room(1000) >= size / 2);
+  CHECK(budget.used() <= budget.limit() + 1000 * CopyBudget::kOwnBytes);
+  CHECK(budget.room(1000) >= std::max(size / 2, CopyBudget::kOwnBytes));
+  budget.take(1000, CopyBudget::kOwnBytes);
+  CHECK_FALSE(budget.is_overdrawn(1000));
 }
 
 TEST_CASE("a charge counts once for each object that holds it") {

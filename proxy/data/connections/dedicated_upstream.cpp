@@ -301,7 +301,11 @@ void DedicatedUpstream::prove_in_step() {
 void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes) {
   if (queue_.keeps_unfinished()) {
     const uint64_t left = owner()->stream->cursor.body_left();
-    const bool wanted = wants_copy(queue_.back(), backend_.clustered());
+    const Entry& entry = queue_.back();
+    // Redis may have loaded by the time that a script's last byte arrives. A -LOADING could then be
+    // the script's own reply (I6).
+    const bool may_pass_for_refused = entry.write && entry.runs_script() && seems_loading();
+    const bool wanted = !may_pass_for_refused && wants_copy(entry, backend_.clustered());
     if (!wanted || !worker_.can_keep(owner_, bytes.size() + left)) queue_.drop_copy_of_last();
   }
   queue_.add_to_last(block, bytes);

@@ -291,6 +291,8 @@ class Upstream : public ServerConnection, protected StreamUser, private BulkWrit
   // Settles the fate of the reply that begins. `inspected`: it is kept whole, whatever its type.
   void plan_front(char type, bool inspected);
   virtual void finish_reply();
+  // Redis has said that it is loading, and has served nothing here since.
+  bool seems_loading() const;
   // The answer to one of the connection's own questions.
   virtual void take_answer(const Entry& question, const std::string& text);
   // Fate::kJudge. The entry is still at the front of the queue.

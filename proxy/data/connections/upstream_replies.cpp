@@ -326,6 +326,10 @@ bool Upstream::splice_reply() {
   return true;
 }
 
+bool Upstream::seems_loading() const {
+  return socket_.may_load && (socket_.loading || backend_.refusals().loading());
+}
+
 void Upstream::finish_reply() {
   auto [plan, type, size, text] = intake_.finish();
   if (plan.fate == Fate::kJudge) judge_error(text);
@@ -335,8 +339,7 @@ void Upstream::finish_reply() {
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.head_of_front(), size);
   // A script may return an error that looks like a refusal by Redis, such as -LOADING. So the
   // script counts as having run, unless Redis is known to be loading.
-  const bool ran = entry.write && !entry.bound && entry.runs_script() &&
-                   !(socket_.may_load && (socket_.loading || backend_.refusals().loading()));
+  const bool ran = entry.write && !entry.bound && entry.runs_script() && !seems_loading();
   const bool keeps = plan.keeps_request && !ran;
   std::string request = keeps ? queue_.copy_of_front() : std::string();
   const auto whole = [&](std::string& reply) -> Reply {
