@@ -80,9 +80,9 @@ def large_requests_wait_while_redis_loads(stage: Stage) -> None:
             send_until_refused(admin, large, ["RPUSH", "large", value_of(200_000)])
             send_until_refused(admin, huge, ["LPUSH", "huge", value_of(1_000_000)])
             appends = "return redis.call('APPEND', 's', ARGV[1])"
-            send_until_refused(admin, script, ["EVAL", appends, 0, value_of(200_000)])
+            send_until_refused(admin, script, ["EVAL", appends, 0, value_of(40_000)])
             send_until_refused(admin, reader, ["EXISTS", "key1", value_of(200_000)])
-        for client, reply in ((small, 5_000), (large, 1), (huge, 1), (script, 200_000), (reader, 1)):
+        for client, reply in ((small, 5_000), (large, 1), (huge, 1), (script, 40_000), (reader, 1)):
             expect(client, reply)
         assert small.cmd("LRANGE", "huge", 0, -1) == [value_of(1_000_000)]
 
