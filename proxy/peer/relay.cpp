@@ -561,7 +561,7 @@ bool Relays::takes(const Stream& stream) {
   // (However many sidecars there are, a replica finds its place.)
   const bool tunnel = stream.kind() == StreamKind::kTunnel;
   if (tunnel && is_in(stream.peer_node(), removed_)) return false;
-  if (tunnel && tunnels_ >= kMembersMax) return false;
+  if (tunnel && tunnels_.size() >= kMembersMax) return false;
   if (stream.kind() == StreamKind::kReads) {
     return stream.epoch() != 0 && reads_.serves(stream.epoch());
   }
@@ -578,7 +578,7 @@ bool Relays::takes(const Stream& stream) {
 // for the plain commands of his own node, too.
 bool Relays::is_full_for(const Stream& stream) {
   if (stream.kind() == StreamKind::kTunnel) return false;
-  const std::size_t open = relays_.size() - tunnels_;
+  const std::size_t open = relays_.size() - tunnels_.size();
   const std::size_t quarter = most_ / 4;
   if (open < most_ - quarter) return false;
   const std::string& node = stream.peer_node();
@@ -634,10 +634,9 @@ void Relays::on_stream_offered(Stream& stream) {
   }
   Relay& made = relays_.add(std::make_unique<Relay>(*this, stream));
   commands_ += made.kind == StreamKind::kCommands;
-  tunnels_ += made.kind == StreamKind::kTunnel;
   if (made.kind == StreamKind::kTunnel) {
     scratch_.resize(kTunnelTurnBytes);
-    first_.tunnels.push_back(&made);
+    tunnels_.push_back(&made);
   }
   metrics_.relays_opened.add();
   metrics_.relays.add(1);
@@ -646,17 +645,17 @@ void Relays::on_stream_offered(Stream& stream) {
 
 void Relays::set_first(std::vector<std::string> nodes) {
   first_.nodes = std::move(nodes);
-  for (Relay* tunnel : first_.tunnels) tunnel->tell_priority();
+  for (Relay* tunnel : tunnels_) tunnel->tell_priority();
 }
 
 // Small writes and reads are never held, and many of them make a turn long. So a tunnel that is
 // behind gets one more read for each millisecond that the turn has taken.
 bool Relays::drain_tunnels(unsigned times) {
   const auto wants_more = [](const Relay* tunnel) { return tunnel->is_behind_with_room(); };
-  if (std::ranges::none_of(first_.tunnels, wants_more)) return false;
+  if (std::ranges::none_of(tunnels_, wants_more)) return false;
   if (times == 0) first_.turn_ms = uv_hrtime() / 1'000'000 - uv_now(loop_);
   if (times >= std::min<std::uint64_t>(first_.turn_ms, kTunnelReadsMax)) return false;
-  for (Relay* tunnel : std::vector(first_.tunnels)) {
+  for (Relay* tunnel : std::vector(tunnels_)) {
     if (wants_more(tunnel)) tunnel->read_now();
   }
   return true;
@@ -818,13 +817,12 @@ void Relays::flush() {
 // A relay may be inside one of its own calls, and in dirty_.
 void Relays::bury(Relay& relay) {
   commands_ -= relay.kind == StreamKind::kCommands && !relay.parked;
-  tunnels_ -= relay.kind == StreamKind::kTunnel;
   metrics_.relays.add(-1);
   std::erase(waiting_.kept_back, &relay);
   std::erase(waiting_.at_gate, &relay);
   std::erase(waiting_.guarded, &relay);
   std::erase(connects_.waiting, &relay);
-  std::erase(first_.tunnels, &relay);
+  std::erase(tunnels_, &relay);
   buried_.push_back(relays_.take(relay));
 }
 

@@ -246,7 +246,7 @@ class Relays final : public StreamHost {
     std::function<void()> before_read = [] {};
     std::function<TunnelBatch::Hold()> hold_batches = [] { return TunnelBatch::Hold(); };
   } hooks_;
-  std::size_t tunnels_ = 0;
+  std::vector<Relay*> tunnels_;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
   struct {
@@ -259,8 +259,7 @@ class Relays final : public StreamHost {
   struct {
     ReplicationFirst gate;
     std::vector<std::string> nodes = {};
-    std::vector<Relay*> tunnels = {};  // of all nodes
-    std::uint64_t turn_ms = 0;         // how long this turn had taken when drain_tunnels() began
+    std::uint64_t turn_ms = 0;  // how long this turn had taken when drain_tunnels() began
   } first_;
   OwnedList<Relay> relays_;
   struct {

@@ -51,7 +51,7 @@ std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
   // up with another.
   const size_t salt = std::hash<std::string>{}(self.id);
   std::vector<Place> places;
-  for (const int index : replicas_for(topology, self.zone, self.region, salt, avoided_)) {
+  for (const int index : replicas_for(topology, self.zone, self.region, salt, avoided_.member)) {
     const Member& member = topology.members[static_cast<size_t>(index)];
     Place place;
     place.member = index;
@@ -121,8 +121,8 @@ void Replica::on_lost(uint8_t seat, bool failed, uint64_t read_by_ms) {
   on_earlier_read(read_by_ms);
   on_news();
   if (!failed || places_[seat].near || !there(seat) || backend_.topology().cut_off()) return;
-  avoided_ = places_[seat].member;
-  avoided_until_ms_ = worker_.now_ms() + kAvoidMs;
+  avoided_.member = places_[seat].member;
+  avoided_.until_ms = worker_.now_ms() + kAvoidMs;
   choose_anew_ = true;  // on the timer: the caller is still closing a connection
   start_timer(true);
 }
@@ -414,8 +414,8 @@ void Replica::start_timer(bool anew) {
 
 void Replica::on_timer() {
   const uint64_t now = worker_.now_ms();
-  if (avoided_ >= 0 && now >= avoided_until_ms_) {
-    avoided_ = -1;
+  if (avoided_.member >= 0 && now >= avoided_.until_ms) {
+    avoided_.member = -1;
     choose_anew_ = true;
   }
   if (std::exchange(choose_anew_, false)) set_topology(backend_.topology());
@@ -426,7 +426,7 @@ void Replica::on_timer() {
     const std::vector<ReplicaUpstream*> all = connections_;  // some may close
     for (ReplicaUpstream* each : all) each->tend();
   }
-  if (now - last_read_ms_ > kIdleAfterMs && waiters_.empty() && avoided_ < 0) {
+  if (now - last_read_ms_ > kIdleAfterMs && waiters_.empty() && avoided_.member < 0) {
     tightest_bound_ms_ = 0;
     timer_.stop();
     return;

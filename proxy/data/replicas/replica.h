@@ -188,8 +188,10 @@ class Replica {
   // All that was read in earlier generations was read before this.
   std::uint64_t generation_ms_ = 0;
   std::uint64_t started_ms_ = 0;
-  int avoided_ = -1;
-  std::uint64_t avoided_until_ms_ = 0;
+  struct {
+    int member = -1;
+    std::uint64_t until_ms = 0;
+  } avoided_;
   bool choose_anew_ = false;
   Reason last_detour_ = Reason::kNotReady;  // why a read last went to the primary
   mutable struct {
