@@ -1,13 +1,14 @@
 #include "proxy/redis/request_copies.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace azimuth {
 
-void RequestCopies::push_piece(ClientRef client, const BlockRef& block, std::string_view bytes) {
+void RequestCopies::push_large(ClientRef client, const BlockRef& block, std::string_view bytes) {
   if (!block || !budget_->may_refer_to(*block.get(), bytes.size())) {
     const BlockRef own = copy_to_block(bytes);
-    return push_piece(client, own, {own->data(), bytes.size()});
+    return push_large(client, own, {own->data(), bytes.size()});
   }
   const auto size = static_cast<uint32_t>(bytes.size());
   budget_->refer_to(*block.get(), size);
@@ -22,7 +23,8 @@ void RequestCopies::push_front_of(RequestCopies& other, const Entry& entry) {
   if (is_small(entry)) return push_small(entry.client, other.small_.front(entry.size));
   for (size_t i = 0, size = 0; size < entry.size; ++i) {
     const Piece& piece = other.pieces_[i];
-    push_piece(entry.client, piece.block, {piece.data, piece.size});
+    const size_t part = std::min<size_t>(piece.size, entry.size - size);
+    push_large(entry.client, piece.block, {piece.data, part});
     size += piece.size;
   }
 }
@@ -31,23 +33,30 @@ void RequestCopies::extend_back(const Entry& entry, const BlockRef& block, std::
   if (bytes.empty()) return;
   if (entry.size + bytes.size() <= kSmallBytesMax) return push_small(entry.client, bytes);
   if (is_small(entry) && entry.size != 0) {
-    push_piece(entry.client, {}, small_.at(small_.size() - entry.size, entry.size));
+    push_large(entry.client, {}, small_.at(small_.size() - entry.size, entry.size));
     pop_back(entry);
   }
-  push_piece(entry.client, bytes.size() > kSmallBytesMax ? block : BlockRef(), bytes);
+  push_large(entry.client, bytes.size() > kSmallBytesMax ? block : BlockRef(), bytes);
 }
 
-// Returns the size that the piece had.
-size_t RequestCopies::release(ClientRef client, Piece& piece) {
-  budget_->release(*piece.block.get(), piece.size);
-  budget_->give_back(client.index, kPieceBytes + piece.size);
-  piece.block = BlockRef();
-  return piece.size;
+// Takes up to `most` bytes off the size of `piece`, and returns how many.
+inline uint32_t RequestCopies::shorten(ClientRef client, Piece& piece, size_t most) {
+  const auto bytes = static_cast<uint32_t>(std::min<size_t>(piece.size, most));
+  piece.size -= bytes;
+  budget_->release(*piece.block.get(), bytes);
+  budget_->give_back(client.index, piece.size == 0 ? kPieceBytes + bytes : bytes);
+  if (piece.size == 0) piece.block = BlockRef();
+  return bytes;
 }
 
 void RequestCopies::pop_pieces(const Entry& entry) {
-  for (size_t size = 0; size < entry.size; pieces_.pop())
-    size += release(entry.client, pieces_.front());
+  for (size_t left = entry.size; left != 0;) {
+    Piece& piece = pieces_.front();
+    const uint32_t bytes = shorten(entry.client, piece, left);
+    left -= bytes;
+    piece.data += bytes;
+    if (piece.size == 0) pieces_.pop();
+  }
 }
 
 void RequestCopies::pop_back(const Entry& entry) {
@@ -55,8 +64,10 @@ void RequestCopies::pop_back(const Entry& entry) {
     small_.drop_back(entry.size);
     return budget_->give_back(entry.client.index, entry.size);
   }
-  for (size_t size = 0; size < entry.size; pieces_.pop_back())
-    size += release(entry.client, pieces_.back());
+  for (size_t left = entry.size; left != 0;) {
+    left -= shorten(entry.client, pieces_.back(), left);
+    if (pieces_.back().size == 0) pieces_.pop_back();
+  }
 }
 
 std::string RequestCopies::front(const Entry& entry) {
@@ -66,12 +77,20 @@ std::string RequestCopies::front(const Entry& entry) {
 std::string_view RequestCopies::Reader::next(const Entry& entry) {
   if (is_small(entry))
     return copies_.small_.at(std::exchange(offset_, offset_ + entry.size), entry.size);
-  if (copies_.pieces_[piece_].size == entry.size)
-    return {copies_.pieces_[piece_++].data, entry.size};
   joined_.clear();
-  joined_.reserve(entry.size);
-  for (; joined_.size() < entry.size; ++piece_)
-    joined_.append(copies_.pieces_[piece_].data, copies_.pieces_[piece_].size);
+  while (joined_.size() < entry.size) {
+    const Piece& piece = copies_.pieces_[piece_];
+    const std::string_view part =
+        std::string_view(piece.data, piece.size).substr(in_piece_, entry.size - joined_.size());
+    in_piece_ += part.size();
+    if (in_piece_ == piece.size) {
+      ++piece_;
+      in_piece_ = 0;
+    }
+    if (part.size() == entry.size) return part;
+    joined_.reserve(entry.size);
+    joined_ += part;
+  }
   return joined_;
 }
 

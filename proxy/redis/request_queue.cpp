@@ -9,12 +9,12 @@ Entry& RequestQueue::push(const Entry& entry, const BlockRef& block, std::string
   Entry& queued = entries_.push(entry);
   queued.size = bytes.size();
   queued.retained = keep;
-  if (keep && !RequestCopies::is_small(queued)) {
-    // A command may block for days, and should not hold a receive block for that long.
-    keep_run(entries_.size() - 1, entry.topic == Topic::kBlocking ? BlockRef() : block, bytes);
+  // A command may block for days, and should not hold a receive block for that long.
+  if (keep && !RequestCopies::is_small(queued) && (!block || entry.topic == Topic::kBlocking)) {
+    keep_run(entries_.size() - 1, {}, bytes);
     return queued;
   }
-  if (keep) copies_.push_small(entry.client, bytes);
+  if (keep) copies_.push(queued, block, bytes);
   append(block, bytes);
   return queued;
 }
@@ -26,7 +26,7 @@ void RequestQueue::end_run(const BlockRef& block, std::string_view bytes) {
 }
 
 // Queues the `bytes` of the entries from `first` on, and makes the copies of those that are
-// `retained`. Adjacent small requests are copied together.
+// `retained`. Adjacent requests of one kind, small or large, are kept together.
 void RequestQueue::keep_run(size_t first, const BlockRef& block, std::string_view bytes) {
   const ClientRef client = entries_.back().client;
   if (!block) [[unlikely]] {
@@ -36,17 +36,18 @@ void RequestQueue::keep_run(size_t first, const BlockRef& block, std::string_vie
       return keep_run(first, own, {own->data(), bytes.size()});
     }
   }
-  size_t at = 0, from = 0;
-  for (size_t i = first; at < bytes.size(); ++i) {
-    const Entry& entry = entries_[i];
-    if (!entry.retained || !RequestCopies::is_small(entry)) {
-      if (at != from) copies_.push_small(client, bytes.substr(from, at - from));
-      if (entry.retained) copies_.push(entry, block, bytes.substr(at, entry.size));
-      from = at + entry.size;
+  for (size_t i = first, at = 0; at < bytes.size();) {
+    const bool retained = entries_[i].retained, small = RequestCopies::is_small(entries_[i]);
+    const size_t from = at;
+    for (; at < bytes.size(); ++i) {
+      const Entry& entry = entries_[i];
+      if (entry.retained != retained || RequestCopies::is_small(entry) != small) break;
+      at += entry.size;
     }
-    at += entry.size;
+    if (!retained) continue;
+    const std::string_view alike = bytes.substr(from, at - from);
+    small ? copies_.push_small(client, alike) : copies_.push_large(client, block, alike);
   }
-  if (at != from) copies_.push_small(client, bytes.substr(from, at - from));
   append(block, bytes);
 }
 

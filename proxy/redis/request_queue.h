@@ -142,7 +142,7 @@ class RequestQueue {
     if (has_copy(0)) copies.push_front_of(copies_, front());
     return has_copy(0);
   }
-  void pop() {
+  [[gnu::always_inline]] void pop() {
     const Entry& entry = entries_.front();
     entries_.pop();
     begin_ += entry.size;

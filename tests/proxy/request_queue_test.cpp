@@ -45,7 +45,7 @@ struct Both {
   explicit Both(unsigned seed) : random(seed) {}
   size_t below(size_t most) { return random() % most; }
   std::string bytes() {
-    const size_t size = below(below(8) == 0 ? 2 * RequestCopies::kSmallBytesMax : 40);
+    const size_t size = below(below(2) == 0 ? 2 * RequestCopies::kSmallBytesMax : 40);
     return std::string(size, static_cast<char>('a' + below(26)));
   }
 
