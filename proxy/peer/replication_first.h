@@ -32,7 +32,7 @@ class BulkWriter {
   BulkWriter& operator=(const BulkWriter&) = delete;
 
  protected:
-  ~BulkWriter();
+  virtual ~BulkWriter();
   // Call with the unsent bytes of a connection that carries `async` writes.
   void on_writes(ReplicationFirst& gate, std::size_t bytes) {
     if (bytes >= kBulkBytes) become_bulk(gate);

@@ -8,6 +8,9 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kAskEveryMs = 800;  // renews the answer before kAnswerMsMax expires it
+// A member's worker asks less often once no client has connected for kQuietAfterMs. The next one
+// then waits for a connection to a Redis next door.
+constexpr uint64_t kQuietAfterMs = 2000, kAskQuietlyEveryMs = 5000;
 constexpr uint64_t kReplicaAgainMs = 100;
 
 }  // namespace
@@ -60,6 +63,7 @@ void LoginRule::begin(Client& client) {
     return pool.adopt(client, pool.identity(true, user, {}, 2, 0, &login->second));
   }
   client.undecided = true;
+  arrived_ms_ = worker_.now_ms();
   awaits(client);
 }
 
@@ -165,8 +169,9 @@ void LoginRule::on_tick(uint64_t now_ms) {
   // get no new clients, so then it probes by itself. In a region that is cut off, its questions
   // show whether the primary can still judge.
   const auto away_ms = static_cast<uint64_t>(worker_.metrics().upstream_away_ms.get());
-  const bool again = now_ms - asked_ms_ >= kAskEveryMs;
   const bool probes = given_up_ || backend_.topology().region_cut_off;
+  const bool quiet = worker_.process().link && !probes && now_ms - arrived_ms_ > kQuietAfterMs;
+  const bool again = now_ms - asked_ms_ >= (quiet ? kAskQuietlyEveryMs : kAskEveryMs);
   const bool due = backend_.sparing()
                        ? away_ms > worker_.settings().hold.timeout_ms || (probes && again)
                        : answer_.at_ms == 0 || again;

@@ -1,6 +1,7 @@
 // Decides whether a client needs AUTH, that is, whether Redis's default user is open. Only a new
-// connection shows that, so each question makes one: once a second, or at a sidecar when a client
-// arrives.
+// connection shows that, so each question makes one: once a second, and when a client arrives
+// without a valid answer. A sidecar asks only then, and a member asks rarely while no clients
+// arrive.
 //
 // An answer is valid for a second, until a connection to Redis is lost, or until users or settings
 // are changed through this process. Without a valid answer, new clients wait for the next.
@@ -114,6 +115,7 @@ class LoginRule {
   uint64_t changes_at_question_ = 0;  // changes() when the question was sent
   Permit answer_;
   uint64_t asked_ms_ = 0;
+  uint64_t arrived_ms_ = 0;  // when a client last began to need an answer
   uint64_t replica_again_ms_ = 0;
   WaitList waiting_;
 };
