@@ -235,6 +235,8 @@ bool Upstream::ask_quorum() {
       quorum_.ask(line, !identity_->denies_role(worker_.now_ms()), hand_over_.held());
   if (refusal == nullptr) return true;
   if (streams && queue_.back().quorum) {
+    // With its copy, the request would go on at the next connection, and be refused there again.
+    if (queue_.keeps_unfinished()) queue_.drop_copy_of_last();
     lost(refusal, false);
   } else {
     quorum_.refuse_uncovered();
