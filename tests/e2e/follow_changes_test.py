@@ -6,6 +6,7 @@ In that mode, Sentinel or a managed service does the failover instead of azimuth
 import os
 
 import harness
+from budget import DEFAULT_SHARE
 from followed import Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate
 from harness import Stage, only_azimuth, staged, wait_until
 from resp import encode
@@ -134,7 +135,7 @@ def a_write_that_a_demoted_primary_refuses_counts_as_lost(stage: Stage) -> None:
     assert ask(server, "REPLICAOF", nobody.host, nobody.port) == "OK"
     endpoint = ServiceEndpoint(stage, server, (b"role", b"master_", b"second_repl"))
     node = Follower(stage, [endpoint], hold_ms=120_000)
-    large, script = ["SET", "k", "v" * 6000], ["EVAL", "return redis.call('INCR', 'n')", "0"]
+    large, script = ["SET", "k", "v" * DEFAULT_SHARE], ["EVAL", "return redis.call('INCR', 'n')", "0"]
     watched = [["WATCH", "k"], ["MULTI"], ["INCR", "n"], ["EXEC"]]
     for commands, word in (([large], "CLUSTERDOWN"), ([script], "UNCERTAIN"), (watched, "CLUSTERDOWN")):
         plain, told = node.session(), node.session(errors=True)
