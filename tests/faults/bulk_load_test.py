@@ -73,8 +73,8 @@ class Load:
         wait_until(lambda: self.acknowledged >= goal, 60, f"{pipelines} more pipelines")
 
 
-def usual_lag_bytes(load: Load, replicas: list[ClusterNode]) -> float:
-    """Returns the median of what a loss of the primary's zone would have cost, over 20 MB of the load."""
+def lags_in_bytes(load: Load, replicas: list[ClusterNode]) -> list[int]:
+    """Returns samples of what a loss of the primary's zone would have cost, over 20 MB of the load."""
     load.goes_on_for(50)
     lags = []
     with replicas[0].redis.connect() as one, replicas[1].redis.connect() as other:
@@ -82,7 +82,7 @@ def usual_lag_bytes(load: Load, replicas: list[ClusterNode]) -> float:
             load.goes_on_for(5)
             acknowledged = load.acknowledged
             lags.append(acknowledged - max(int(each.cmd("GET", "pipelines") or 0) for each in (one, other)))
-    return statistics.median(lags) * PIPELINE_BYTES
+    return [each * PIPELINE_BYTES for each in lags]
 
 
 def stays_replicated(cluster: Cluster, at_primary: bool, value_bytes: int) -> None:
@@ -90,7 +90,7 @@ def stays_replicated(cluster: Cluster, at_primary: bool, value_bytes: int) -> No
     replicas = [node for node in cluster.nodes if node is not primary]
     load = Load(value_bytes)
     with load.at(primary if at_primary else replicas[0]):
-        lag = usual_lag_bytes(load, replicas)
+        lag = statistics.median(lags_in_bytes(load, replicas))
     print(f"       {lag / 1e6:.1f} MB were acknowledged, and at no replica", flush=True)
     assert lag <= LAG_BYTES_MAX
     cluster.wait_same_data()
@@ -116,11 +116,13 @@ def pipelines_from_another_node_are_too(stage: Stage) -> None:
 
 @only_azimuth
 def with_delays_turned_off_the_load_runs_ahead(stage: Stage) -> None:
-    with slow_to_compress(stage, text="[back_pressure]\ndelay_ms_max = 0") as cluster:
+    """With more workers than tunnels, some writers do not even share a worker's time with replication."""
+    with slow_to_compress(stage, workers=4, text="[back_pressure]\ndelay_ms_max = 0") as cluster:
         primary = cluster.wait_whole()
         load = Load(1000)
         with load.at(primary):
-            assert usual_lag_bytes(load, [node for node in cluster.nodes if node is not primary]) > LAG_BYTES_MAX
+            replicas = [node for node in cluster.nodes if node is not primary]
+            wait_until(lambda: statistics.median(lags_in_bytes(load, replicas)) > LAG_BYTES_MAX, 60, "it runs ahead")
 
 
 @only_azimuth
