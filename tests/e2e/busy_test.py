@@ -47,10 +47,12 @@ def assert_still_leads(cluster: Cluster, primary: ClusterNode, epoch: int) -> No
 
 @only_azimuth
 def a_long_script_runs_once_and_is_acknowledged(stage: Stage) -> None:
-    """Its `quorum` write is confirmed, although the script outlasts the hold timeout."""
+    """Its `quorum` write is confirmed, although the script outlasts the hold timeout. The script ends by the clock, or
+    by its CPU time on a server whose TIME stands still in scripts."""
     script = """redis.call('INCR', KEYS[1])
         local function s() return tonumber(redis.call('INFO', 'cpu'):match('used_cpu_user:(%S+)')) end
-        local ends = s() + 7 while s() < ends do end return redis.call('GET', KEYS[1])"""
+        local ends, ends_at = s() + 7, redis.call('TIME')[1] + 12
+        while s() < ends and tonumber(redis.call('TIME')[1]) < ends_at do end return redis.call('GET', KEYS[1])"""
     with Cluster(stage, listen='durability = "quorum"\n', errors=True) as cluster:
         primary = cluster.wait_whole()
         epoch = primary.status()["epoch"]
