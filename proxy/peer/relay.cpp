@@ -429,7 +429,7 @@ class Relays::Relay final : public Pipe, private StampListener, private BulkWrit
       end_turn();
       return open();
     }
-    proof_ = std::make_unique<RedisProof>(owner_.username_, owner_.password_);
+    proof_ = std::make_unique<RedisProof>(owner_.login_.username, owner_.login_.password);
     ask(proof_->request());
   }
   void on_answer(std::string_view bytes) override {
@@ -701,8 +701,8 @@ void Relays::tell(std::uint64_t relay, const SyncNote& note) {
 }
 
 void Relays::set_login(std::string_view username, std::string_view password) {
-  username_ = username;
-  password_ = password;
+  login_.username = username;
+  login_.password = password;
 }
 
 void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {

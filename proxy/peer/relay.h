@@ -222,7 +222,9 @@ class Relays final : public StreamHost {
   const Lease& lease_;
   SocketAddress redis_;
   TlsTarget tls_;
-  std::string username_, password_;
+  struct {
+    std::string username, password;
+  } login_;
   std::vector<char> scratch_;
   std::uint64_t tunnel_epoch_ = 0;
   struct {
