@@ -62,7 +62,7 @@ void RedisSocket::set_batching(bool on) {
 
 void RedisSocket::close() {
   socket_.close();
-  connected_ = paused_ = is_unix_ = false;
+  connected_ = paused_ = is_unix_ = was_reset_ = false;
   unix_batch_ = UnixBatch::kOff;
   out_.clear();
 }
@@ -96,6 +96,7 @@ void RedisSocket::on_poll(int status, int events) {
 ssize_t RedisSocket::flush() {
   const ssize_t n = out_.empty() ? socket_->flush() : socket_->write(out_);
   if (n > 0) out_.erase(0, static_cast<std::size_t>(n));
+  was_reset_ = was_reset_ || n == -ECONNRESET;
   update_poll();
   return n;
 }
@@ -122,6 +123,7 @@ void RedisSocket::read() {
 }
 
 void RedisSocket::lost(ssize_t error) {
+  if (error == 0 && was_reset_) error = -ECONNRESET;
   error_ = static_cast<int>(error);
   const std::string why = error == 0 ? "Redis closed the connection" : socket_->describe(error);
   if (socket_->tls() != nullptr && socket_->tls()->rejected_certificate()) error_ = kUntrusted;

@@ -83,6 +83,7 @@ class RedisSocket {
   bool connected_ = false;
   bool paused_ = false;
   bool is_unix_ = false;
+  bool was_reset_ = false;  // the kernel reports a reset only once, and a send may get it
   UnixBatch unix_batch_ = UnixBatch::kOff;
   std::string out_;
 };
