@@ -14,7 +14,7 @@ import time
 import costs
 import harness
 from cluster import Cluster
-from costs import RARE_READS_PER_S, WRITES_PER_S, Cost, SlowClock
+from costs import RARE_READS_PER_S, WRITES_PER_S, SlowClock
 from harness import Stage, only_azimuth, only_plain, wait_until
 
 WAKE_UPS_PER_WRITE_MAX, SENDS_PER_WRITE_MAX = 8, 11
