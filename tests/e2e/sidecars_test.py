@@ -144,18 +144,16 @@ def nodes_spread_over_equal_replicas(stage):
         for number in range(6):
             node = sidecar(cluster, f"s{number}", "z-elsewhere")
             with node.client(timeout=20) as client:
-                home = home_of(cluster, client, node)
-
                 def read():
                     for _ in range(100):
                         assert client.cmd("GET", "k") == b"v"
 
                 def at_home():
                     """(One that is late, on a busy machine, is left for a second.)"""
+                    home = home_of(cluster, client, node)
                     there, elsewhere = reads_by(home, two if home is one else one, read)
-                    return there >= 80 and elsewhere <= 20
-                wait_until(at_home, 20, "reads at home")
-                homes.append(home)
+                    return there >= 80 and elsewhere <= 20 and home
+                homes.append(wait_until(at_home, 20, "reads at home"))
         # While a home that was late is left, the other replica passes for it.
         promptly(homes.count(one) in (2, 3, 4), f"homes {[each.id for each in homes]}")
 
