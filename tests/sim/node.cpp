@@ -170,6 +170,7 @@ void Node::prepare_to_stop() {
 void Node::depart() {
   tell([this](Group& group) {
     departs_ = true;
+    world_.outcomes.on_stop(index_);
     group.stop();
   });
 }

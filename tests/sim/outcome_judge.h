@@ -38,7 +38,7 @@ class OutcomeJudge {
   void on_turn(std::size_t machine);
   void on_executed(std::size_t machine, WriteId id);
   void on_acked(WriteId id, bool quorum) { acked_.push_back({id, quorum}); }
-  // That node begins an orderly stop.
+  // That node begins or ends an orderly stop. It may have become the primary in between.
   void on_stop(std::size_t machine);
   // Call at the end of a run, because a client may read its acknowledgement long after a change.
   void audit();
