@@ -69,9 +69,17 @@ void attach(const Tail& tail, std::vector<Succession>& changes) {
   const bool of_majority = to_latest(
       [&](const Succession& each) { return may_cut(each) && each.before.lineage == lineage; });
   if (of_side || of_majority) return;
-  // Data that was loaded from a file may name no lineage.
+  // Data that was loaded from a file may name no lineage. But the change that has cut this tail may
+  // also be a fact that is still under way, and then no earlier change must get the blame.
+  std::uint64_t written_in = 0, known_up_to = 0;
+  for (const Succession& each : changes) {
+    known_up_to = std::max(known_up_to, each.term.epoch);
+    if (each.term.lineage == lineage) written_in = each.term.epoch;
+  }
+  if (known_up_to < tail.found_in) return;
   to_latest([&](const Succession& each) {
-    return may_cut(each) && !each.handed_over && each.before.epoch != 0 &&
+    return may_cut(each) && each.term.epoch > written_in && !each.handed_over &&
+           each.before.epoch != 0 &&
            (each.before.primary == tail.member ||
             (!each.holds && each.term.epoch == tail.found_in));
   });

@@ -174,6 +174,22 @@ TEST_CASE_METHOD(Failover, "history: the outcome follows the former primary's re
   }
 }
 
+TEST_CASE_METHOD(Failover, "history: a tail that outruns its failover blames no earlier one") {
+  // a has led again in epoch 8. Epoch 9 has cut its tail, and that fact has not arrived yet.
+  const Term again{8, std::string(kLineageBytes, 'c'), "a"};
+  const Term of_d{9, std::string(kLineageBytes, 'd'), "d"};
+  state(began, Tail{"a", again.lineage + "-900", 10, Tail::State::kDone, 0, 0, 1});
+  SECTION("no later term is known") {}
+  SECTION("the terms before and after are known") {
+    state(Began{.term = again, .before = of_b, .holds = 700});
+    state(Began{.term = {10, "e", "e"}, .before = of_d, .holds = 950});
+  }
+  for (const Record& each : account_of(exchange.facts()).records) CHECK(each.set_aside == 0);
+  state(Began{.term = of_d, .before = again, .holds = 900});
+  for (const Record& each : account_of(exchange.facts()).records)
+    CHECK(each.set_aside == (each.epoch == of_d.epoch ? 1 : 0));
+}
+
 TEST_CASE_METHOD(Failover, "history: any gap in the proof rules out `nothing lost`") {
   Ended ended{of_a, 500};
   SECTION("a has one more byte") { ++ended.offset; }
