@@ -13,6 +13,7 @@
 
 #include "conf/pod_name.h"
 #include "health/base/received_text.h"
+#include "health/operations/followed_findings.h"
 #include "health/operations/outdated_advice.h"
 #include "proxy/control/admin/status_reader.h"
 #include "proxy/control/admin/status_table.h"
@@ -295,13 +296,16 @@ bool may_have_password(const Json& status) {
                                            : std::getenv(kAdminPasswordVariable) != nullptr;
 }
 
-int print_diagnosis(const live::Diagnosis& diagnosis, bool as_json) {
+// `per_server` says that each of many servers may have the same findings, which the text then
+// groups.
+int print_diagnosis(live::Diagnosis diagnosis, bool as_json, bool per_server) {
   const Findings& all = diagnosis.findings;
   const auto problems = std::ranges::count(all, Finding::Level::kProblem, &Finding::level);
   const auto warnings = std::ranges::count(all, Finding::Level::kWarning, &Finding::level);
   if (as_json) {
     std::puts(one_line(findings_json(all)).c_str());
   } else {
+    if (per_server) diagnosis.findings = grouped_by_server(all);
     std::string text = diagnosis_text(diagnosis, true);
     if (prints_colors()) text = with_commands_highlighted(std::move(text));
     std::printf("%s\n%td problem%s, %td warning%s\n", text.c_str(), problems,
@@ -332,7 +336,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   if (options == nullptr) {
     NodeReport node = report_for_doctor(*asked);
     append_findings(node.findings, {running_finding(node.id, "", {true}), settings_unknown()});
-    return print_diagnosis(live::diagnose(node), as_json);
+    return print_diagnosis(live::diagnose(node), as_json, false);
   }
   const Settings& settings = options->settings;
   const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
@@ -367,7 +371,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
     diagnosis.headline = run.runs ? "Its admin listener does not say whether it serves clients"
                                   : "This node is not running";
   }
-  return print_diagnosis(diagnosis, as_json);
+  return print_diagnosis(std::move(diagnosis), as_json, settings.shards || settings.follow);
 }
 
 }  // namespace azimuth

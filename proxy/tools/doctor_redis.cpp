@@ -7,26 +7,23 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
-#include <functional>
 #include <optional>
 #include <sstream>
 #include <vector>
 
-#include "health/base/numbers.h"
 #include "health/merge/timeline.h"
 #include "health/operations/aof_findings.h"
 #include "health/operations/fsync_finding.h"
 #include "health/operations/outdated_advice.h"
-#include "health/operations/overcommit_finding.h"
 #include "health/redis/lazy_free.h"
 #include "health/redis/redis_pilot_settings.h"
-#include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/control/system/memory.h"
-#include "proxy/group/redis/blocking_socket.h"
 #include "proxy/net/host_addresses.h"
+#include "proxy/tools/doctor_followed.h"
 #include "proxy/tools/doctor_machine.h"
+#include "proxy/tools/doctor_server.h"
 #include "session/info_fields.h"
 #include "session/own_command.h"
 
@@ -34,15 +31,6 @@ namespace azimuth {
 namespace {
 
 constexpr std::array kComparedSettings = {"maxmemory", "maxmemory-policy"};
-
-merge::Reply try_login(merge::Redis& redis, const std::string& user, const std::string& password) {
-  return password.empty() ? merge::Reply{} : redis.reply_to(auth_words(user, password));
-}
-
-std::optional<std::string> setting_at(merge::Redis& redis, const char* name) {
-  const merge::Reply reply = redis.reply_to({"CONFIG", "GET", name});
-  return reply.elements.size() == 2 ? reply.elements[1].text : std::nullopt;
-}
 
 // Tests whether `user` may run `command`, without running it. Returns "" if the command is allowed,
 // and an error text if it is forbidden or renamed. Returns nullopt if Redis allows neither ACL
@@ -79,89 +67,31 @@ SizeSight size_at(merge::Redis& redis, const RedisSight& sight, const InfoFields
   return size;
 }
 
-void ask_server(merge::Redis& redis, const Settings& settings, const std::string& address,
-                RedisExam& exam) {
-  const RedisSettings& login = *settings.redis;
-  const bool member = settings.cluster.has_value();
-  const bool is_open = !redis.reply_to({"DBSIZE"}).error;
-  const merge::Reply greeted = try_login(redis, login.username, login.password);
-  const merge::Reply info = greeted.error ? greeted : redis.reply_to({"INFO"});
-  const std::string text = info.text.value_or("");
-  if (greeted.error || (info.error && refusal_of(text) == RedisRefusal::kNoAuth)) {
-    // Do not report the refusal if the node logs in to Redis with a password that is configured on
-    // one of its client listeners. Only the running node fetches that password, so `azimuth doctor`
-    // did not send it.
-    if (borrows_login(settings)) return;
-    return exam.findings.push_back(login_refused(address, text, member));
-  }
-  exam.logged_in = true;
-  if (info.error) {
-    const RedisTrouble refusal = explain_refusal("INFO", text);
-    return exam.findings.push_back(command_refused(refusal.empty() ? RedisTrouble{text} : refusal));
-  }
-  RedisSight sight{address};
-  apply_info(sight.state, text);
-  if (!trouble_with_disk(sight.state).empty())
-    sight.state.ping = refusal_of(redis.reply_to({"PING"}).text.value_or(""));
-  sight.appends = info_value(text, "aof_enabled") == "1";
-  read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
-  sight.sharded = settings.shards.has_value();
-  const std::optional<std::string> save = setting_at(redis, "save");
-  if (save) sight.saves = !save->empty();
-  sight.is_own = runs_redis(settings);
-  sight.member = member;
-  sight.in_pod = member && !settings.cluster->stateful_set.empty();
-  sight.has_config_file = !info_value(text, "config_file").empty();
-  if (is_loopback_address(address)) {
-    look_at_process(std::string(info_value(text, "process_id")),
-                    setting_at(redis, "dir").value_or(""), redis_directory(settings), sight);
-  }
+void examine_own_redis(merge::Redis& redis, const Settings& settings, const std::string& address,
+                       RedisExam& exam) {
+  ServerAnswers answers;
+  ask_server(redis, settings, address, answers);
+  exam.logged_in = answers.logged_in;
+  exam.findings = answers.trouble;
+  if (!answers.sight) return;
+  append_findings(exam.findings, judge_server(answers, settings));
+  const RedisSight& sight = *answers.sight;
   exam.release = sight.state.release();
   exam.run_id = sight.state.run_id;
-  append_findings(exam.findings, redis_findings(sight));
-  if (const std::optional<int> policy = overcommit_policy_for(sight)) {
-    if (const auto found = overcommit_finding(sight, member, *policy))
-      exam.findings.push_back(*found);
-  }
-  if (is_open) exam.findings.push_back(redis_open(address, settings));
-  if (!member) return;
-  if (!sight.state.loading) exam.size = size_at(redis, sight, InfoFields(text));
+  if (!sight.member) return;
+  if (!sight.state.loading) exam.size = size_at(redis, sight, InfoFields(answers.info));
   const std::string fsync = setting_at(redis, "appendfsync").value_or("");
   const std::string skips = setting_at(redis, "no-appendfsync-on-rewrite").value_or("");
   const std::string lazy_eviction = setting_at(redis, kLazyEvictionName).value_or("");
   for (const auto& found :
-       {crash_loss_finding(sight, save.value_or(""), fsync, skips),
-        fsync_finding(sight, fsync, skips), lazy_eviction_finding(sight, lazy_eviction)}) {
+       {crash_loss_finding(sight, answers.save, fsync, skips), fsync_finding(sight, fsync, skips),
+        lazy_eviction_finding(sight, lazy_eviction)}) {
     if (found) exam.findings.push_back(*found);
   }
-  append_findings(exam.findings, rights_at(redis, address, login.username));
+  append_findings(exam.findings, rights_at(redis, address, settings.redis->username));
   for (const char* const name : kComparedSettings) {
     if (const auto value = setting_at(redis, name)) exam.settings[name] = *value;
   }
-}
-
-// Connects to the server at `endpoint`, and calls `ask` with the connection. If connecting fails,
-// or the connection breaks during `ask`, adds a finding to `findings`.
-void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& findings,
-                  const std::function<void(merge::Redis&, const std::string& address)>& ask) {
-  const std::string address = to_string(endpoint);
-  const Result<SocketAddress> resolved = address_to_dial(endpoint);
-  std::string error = resolved.ok() ? "" : resolved.error().message;
-  bool is_untrusted = false;
-  if (resolved.ok()) {
-    const auto open = [&](RedisSocket& socket) { return socket.open(*resolved, tls); };
-    try {
-      merge::Redis redis(blocking_server("it", {}, open, kProbePatience));
-      return ask(redis, address);
-    } catch (const ConnectionFailure& failure) {
-      error = failure.cause;
-      is_untrusted = failure.error == RedisSocket::kUntrusted;
-    } catch (const merge::Failure& failure) {
-      error = failure.what();
-    }
-  }
-  findings.push_back(
-      redis_unreachable(address, error, is_untrusted, listening_elsewhere(endpoint)));
 }
 
 // Drops misleading findings about a Redis that azimuth starts itself (redis.command). That Redis is
@@ -217,41 +147,21 @@ bool can_be_run(const std::string& program) {
 RedisExam examine_redis(const RunOptions& options) {
   const Settings& settings = options.settings;
   RedisExam exam;
-  std::vector<FollowedNode> servers;
-  if (has_own_redis(settings)) servers.push_back({settings.redis->address, {}});
-  if (settings.follow) servers = settings.follow->nodes;
-  if (settings.shards) servers = settings.shards->nodes;
-  const auto examine = [&](const Endpoint& server) {
-    visit_server(server, options.tls.target(server), exam.findings,
+  if (settings.follow || settings.shards) {
+    exam.findings = examine_followed(options);
+  } else if (has_own_redis(settings)) {
+    const Endpoint& own = settings.redis->address;
+    visit_server(own, options.tls.target(own), exam.findings,
                  [&](merge::Redis& redis, const std::string& address) {
-                   ask_server(redis, settings, address, exam);
+                   examine_own_redis(redis, settings, address, exam);
                  });
-  };
-  for (const FollowedNode& server : servers) examine(server.address);
+  }
   if (runs_redis(settings)) excuse_own_redis(*settings.redis, exam);
   for (const ListenSettings& each : settings.listen) {
     if (each.password_command.empty() || can_be_run(each.password_command.front())) continue;
     exam.findings.push_back(secret_fails(
         to_string(each.address), "password_command cannot start " + each.password_command.front()));
   }
-  if (!settings.follow) return exam;
-  const FollowSettings& follow = *settings.follow;
-  std::optional<Endpoint> primary;
-  const auto ask_sentinel = [&](merge::Redis& sentinel, const std::string& address) {
-    merge::Reply reply = try_login(sentinel, follow.sentinel_username, follow.sentinel_password);
-    if (!reply.error)
-      reply = sentinel.reply_to({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", follow.name});
-    std::uint16_t port = 0;
-    if (reply.elements.size() == 2 && read_number(reply.elements[1].text.value_or(""), port)) {
-      primary = tcp_endpoint(reply.elements[0].text.value_or(""), port);
-    }
-    exam.findings.push_back(
-        sentinel_finding(address, follow.name, port != 0, reply.text.value_or("")));
-  };
-  for (const Endpoint& each : follow.sentinels) {
-    visit_server(each, options.tls.sentinel_target(each), exam.findings, ask_sentinel);
-  }
-  if (primary && servers.empty()) examine(*primary);
   return exam;
 }
 

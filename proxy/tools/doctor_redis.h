@@ -25,8 +25,8 @@ struct RedisExam {
   SizeSight size;  // what Redis and its disk show; set only for a member
 };
 
-// Checks the node's own Redis. If the node proxies externally managed servers instead, checks each
-// server and Sentinel listed in the [follow] or [shards] section of its settings.
+// Checks the node's own Redis. If the node proxies externally managed servers instead, fills only
+// `findings`, from examine_followed().
 RedisExam examine_redis(const RunOptions& options);
 
 // On a cluster node, reports a Redis at 127.0.0.1:6379 that the node does not use.

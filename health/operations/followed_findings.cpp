@@ -1,0 +1,114 @@
+#include "health/operations/followed_findings.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "health/base/why.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::size_t kServersNamedMax = 8;
+
+bool can_spare_a_replica(const Shard& shard) {
+  if (shard.slots.empty()) return true;
+  std::set<std::string> zones = {shard.primary.zone};
+  for (const ShardServer& each : shard.replicas) {
+    if (!each.zone.empty() && !zones.insert(each.zone).second) return false;
+  }
+  return std::ranges::count(shard.replicas, true, &ShardServer::online) >= 2;
+}
+
+// Returns the part of a finding's text that must be equal at the servers of one group.
+std::string text_without_server(const Finding& finding) {
+  const std::size_t at = finding.text.find(finding.subject);
+  if (at == std::string::npos || !parse_endpoint(finding.subject).ok())
+    return finding.subject + finding.text;
+  // No two servers use the same amount of memory.
+  if (finding.name == "memory") return finding.text.ends_with("no maxmemory") ? "unlimited" : "";
+  return std::string(finding.text).erase(at, finding.subject.size());
+}
+
+std::string likewise_at(std::vector<std::string> servers) {
+  if (const std::size_t count = servers.size(); count > kServersNamedMax) {
+    servers.resize(3);
+    servers.push_back(std::to_string(count - 3) + " more, which --json lists");
+  }
+  return "; likewise at " + listed(servers);
+}
+
+}  // namespace
+
+std::optional<Finding> old_data_finding(const RedisSight& sight, bool is_managed) {
+  if (sight.appends || sight.state.loading) return std::nullopt;
+  const std::string redis = "Redis at " + sight.address;
+  if (is_managed) {
+    return Finding{Finding::Level::kOk, "persistence", sight.address,
+                   redis +
+                       " has no append-only file, and offers no CONFIG: its provider must keep a "
+                       "restarted primary from erasing its replicas"};
+  }
+  const std::string state = sight.saves == false
+                                ? " keeps nothing on disk, so it would come back from a crash empty"
+                                : " has no append-only file, so it would come back from a crash "
+                                  "with old data";
+  return warning_of(
+      "persistence", sight.address,
+      redis + state +
+          ". If a primary does that before a failover, its replicas lose the same writes",
+      std::string("unless it is a cache, send `CONFIG SET appendonly yes` to one server at a time, "
+                  "wait until its INFO shows aof_rewrite_in_progress:0 and "
+                  "aof_rewrite_scheduled:0, and then ") +
+          (sight.has_config_file ? "send it `CONFIG REWRITE`"
+                                 : "add `--appendonly yes` to its arguments for the next start") +
+          ". Do not just restart it with that setting, or it starts empty");
+}
+
+std::optional<Finding> min_replicas_finding(const ShardMap& map) {
+  if (!std::ranges::all_of(map.shards, can_spare_a_replica)) return std::nullopt;
+  return Finding{Finding::Level::kOk, "min_replicas", "shards",
+                 "every shard has two replicas, so `min-replicas-to-write 1` and "
+                 "`min-replicas-max-lag 2` at every server would stop a primary's writes about "
+                 "three seconds after it is cut off from them, or has lost them all"};
+}
+
+Finding not_examined(const std::string& address) {
+  return warning_of(
+      "not_examined", address,
+      "Redis at " + address + " was not examined, because other servers took too long",
+      "bring back the servers that do not answer, and ask again");
+}
+
+void treat_as_discovered(Finding& finding) {
+  finding.level = std::min(finding.level, Finding::Level::kWarning);
+  if (finding.name != "redis_down" || !finding.advice.starts_with("start it")) return;
+  finding.advice =
+      "start it; if it runs, let this machine reach it at that address; if it is gone for good, "
+      "remove it with CLUSTER FORGET or SENTINEL RESET";
+}
+
+Findings grouped_by_server(const Findings& findings) {
+  Findings groups;
+  std::vector<std::vector<std::string>> others;  // the further servers of each group
+  std::map<std::tuple<Finding::Level, std::string, std::string, std::string>, std::size_t> indexes;
+  for (const Finding& each : findings) {
+    const auto [found, is_new] = indexes.try_emplace(
+        {each.level, each.name, text_without_server(each), each.advice}, groups.size());
+    if (is_new) {
+      groups.push_back(each);
+      others.emplace_back();
+    } else if (each.subject != groups[found->second].subject) {
+      others[found->second].push_back(each.subject);
+    }
+  }
+  for (std::size_t i = 0; i < groups.size(); ++i) {
+    if (!others[i].empty()) groups[i].text += likewise_at(std::move(others[i]));
+  }
+  return groups;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,34 @@
+// The findings of `azimuth doctor` about servers whose failover azimuth does not manage: those of a
+// Redis Cluster, and of follow mode. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "health/operations/findings.h"
+#include "router/shard_map.h"
+
+namespace azimuth {
+
+// Warns that a Redis without an append-only file would come back from a crash with old data, which
+// its replicas would copy. A replica gets the same warning, since it may become the primary.
+// `is_managed` is true if the server offers no CONFIG: nobody could follow the advice then, so the
+// level is ok. Returns nullopt if Redis has that file, or is loading.
+std::optional<Finding> old_data_finding(const RedisSight& sight, bool is_managed);
+
+// Suggests min-replicas-to-write, at the level ok. Returns nullopt unless every shard has two
+// working replicas, and no two servers of a shard are known to share a zone. Otherwise the setting
+// would stop writes when one server or zone is lost, or would not notice a cut.
+std::optional<Finding> min_replicas_finding(const ShardMap& map);
+
+// Reports that `azimuth doctor` ran out of time before it reached the server at `address`.
+Finding not_examined(const std::string& address);
+
+// Adapts a finding to a server that the settings do not list. A problem becomes a warning, because
+// the node itself reports a problem if its clients suffer.
+void treat_as_discovered(Finding& finding);
+
+// Merges findings that differ only in their server. The first one stays, and names the others.
+Findings grouped_by_server(const Findings& findings);
+
+}  // namespace azimuth
