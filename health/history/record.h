@@ -14,6 +14,7 @@
 
 namespace azimuth::history {
 
+// In the follow and Redis Cluster modes, kRestart is a new process of the same primary.
 enum class Kind : std::uint8_t {
   kFounding,
   kSwitchover,
@@ -103,6 +104,11 @@ struct Record {
   // When the writes were made that may be lost without a trace. It is set only while there may be
   // such writes, and only if a bound is known.
   std::optional<Span> doubt = {};
+  // Only the follow and Redis Cluster modes set the rest. `slots` is a shard's slots_text(). The
+  // new primary began without at least `lacked_bytes` of the replication stream, which may be
+  // pings.
+  std::string slots = {};
+  std::uint64_t lacked_bytes = 0;
 
   friend bool operator==(const Record&, const Record&) = default;
 };
@@ -121,6 +127,8 @@ struct Report {
   SetAsideByMember unresolved;
   std::vector<MergeAt> unacknowledged = {};  // the ended merges of no acknowledged write
   std::uint64_t revision = 0;                // differs whenever `records` differs
+  // Set if the records are only what this node has seen since then, and are kept in memory only.
+  std::optional<std::int64_t> seen_since_unix_ms = {};
 };
 
 }  // namespace azimuth::history
