@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -96,8 +97,11 @@ struct Topology {
   bool source = false;
 
   // In front of a Redis Cluster, once it has been read. `primary` is then the home server, which
-  // judges logins and answers what has no key.
+  // answers what has no key.
   std::shared_ptr<const ShardMap> shards = {};
+  // The primary that judges logins and answers a library's first commands in place of the home
+  // server (health/shards/near_primary.h).
+  std::optional<ShardServer> near_primary = {};
 
   bool vacant() const noexcept { return primary < 0; }
   // Only a replica can answer a read now.

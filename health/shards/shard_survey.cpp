@@ -405,6 +405,21 @@ std::vector<Endpoint> ShardSurvey::wanted(Instant now) const {
   return out;
 }
 
+std::vector<ShardServer> ShardSurvey::settled_primaries(Instant now) const {
+  std::vector<ShardServer> out;
+  if (!map_) return out;
+  for (const Shard& shard : map_->shards) {
+    const Server* const server = find(shard.primary.endpoint);
+    const KnownNode* const known = find_in(nodes_, shard.primary.id);
+    if (server == nullptr || known == nullptr || !server->well || !shard.primary.online) continue;
+    if (shard.slots.empty() || now < known->new_until) continue;
+    if (!server->isolated || view_.isolated) out.push_back(shard.primary);
+  }
+  const auto epoch = [this](const ShardServer& each) { return view_.find(each.id)->epoch; };
+  std::ranges::stable_sort(out, {}, epoch);
+  return out;
+}
+
 Topology ShardSurvey::topology() const {
   Topology topology;
   topology.followed = true;

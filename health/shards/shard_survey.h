@@ -1,6 +1,6 @@
 // Decides which servers of a Redis Cluster to poll, whose view of the slots to believe, and which
-// primary is the home server (which checks logins and answers commands without keys). The result is
-// a Topology. A "seed" is an address from the settings. The rules are in README.md. Pure.
+// primary is the home server (which carries pub/sub and answers commands without keys). The result
+// is a Topology. A "seed" is an address from the settings. The rules are in README.md. Pure.
 #pragma once
 
 #include <cstddef>
@@ -56,6 +56,10 @@ class ShardSurvey {
   // The endpoints of the replicas that have failed to apply a write.
   std::vector<std::string> diverged() const;
   bool knows(std::string_view id) const { return view_.find(id) != nullptr; }
+  const std::optional<ShardServer>& home() const { return home_; }
+  // Returns the primaries that own slots, answer, and have not newly joined. The oldest
+  // configuration epoch comes first.
+  std::vector<ShardServer> settled_primaries(Instant now) const;
   std::size_t server_count() const { return servers_.size(); }
 
  private:

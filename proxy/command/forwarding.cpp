@@ -72,23 +72,26 @@ bool may_follow(const Upstream& current, Role role) {
   return !current.retired() && (current.role() == role || (takes_any && role != Role::kQuorum));
 }
 
-// Chooses the connection for a stateless command of `size` bytes. Returns null if the client must
-// wait.
+// Chooses the connection for a stateless `request`. Returns null if the client must wait.
 [[gnu::always_inline]] inline Upstream* pick(Worker& worker, Client& client, const CommandRow* row,
-                                             size_t size, bool more) {
+                                             std::string_view request, bool more) {
   Backend& backend = worker.backend();
+  const size_t size = request.size();
   Role role = row != nullptr ? backend.plain_role(*row) : Role::kWrites;
   const bool reads = role == Role::kReads;
   // A read-only script is counted among the reads, whether or not a replica may run it.
   const bool counts_as_read = reads || (role == Role::kScripts && has_flag(*row, kReadonly));
   const bool quorum = backend.wants_quorum(client);
   if (quorum) role = role_with_quorum(backend, client, role);
-  if (reads && row->place != Place::kAnywhere && backend.clustered()) [[unlikely]] {
-    // If an earlier request is in flight to the primary, this read goes to the primary too.
-    const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
+  if (reads && row->place != Place::kAnywhere &&
+      (backend.clustered() || backend.topology().near_primary)) [[unlikely]] {
+    // If an earlier request is in flight to the primary, this read goes to the primary too. Over
+    // shards it waits instead, since INFO must not describe one server and then another.
+    const bool follows =
+        backend.clustered() && client.owed.any() && !client.owed.upstream()->traits().at_replica;
     const bool small = size <= kNearRequestBytesMax;
     Upstream* const near =
-        follows || !small ? nullptr : ReplicaLoginUpstream::find(backend, client, *row);
+        follows || !small ? nullptr : ReplicaLoginUpstream::find(backend, client, *row, request);
     if (near != nullptr) return in_order_or_wait(client, near) ? near : nullptr;
   }
   const bool mixes = reads && more && client.mixed_credit != 0 && !quorum;
@@ -252,7 +255,7 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     if (upstream != nullptr) worker.backend().pool().take_back(client);
     const bool more = client.mixed_credit != 0 && may_mix(worker, client, request);
     weigh_request(client, request, row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0);
-    upstream = pick(worker, client, row, request.bytes.size(), more);
+    upstream = pick(worker, client, row, request.bytes, more);
     upstream = by_load(worker.backend(), client, upstream, row);
     if (upstream == nullptr) return Step::kWait;
   }
@@ -288,7 +291,7 @@ Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::strin
                Continuation then, Topic topic) {
   const bool own = client.pinned();
   if (own && !in_order_or_wait(client, client.dedicated)) return Step::kWait;
-  Upstream* upstream = own ? client.dedicated : pick(worker, client, row, bytes.size(), false);
+  Upstream* upstream = own ? client.dedicated : pick(worker, client, row, bytes, false);
   if (upstream == nullptr || !room_or_wait(client, *upstream)) return Step::kWait;
   if (upstream == client.dedicated && !in_step_or_wait(client)) return Step::kWait;
   worker.record_command(row, CommandRoute::kLocal);

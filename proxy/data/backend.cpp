@@ -43,6 +43,7 @@ bool Backend::sparing() const { return worker_.process().link && !worker_.settin
 
 void Backend::start() {
   judge_.on_vacant();
+  judge_.on_topology();
   login_.start();
   if (sparing()) return;
   pool_.shared(pool_.default_identity(), Role::kReads).connect();
@@ -95,6 +96,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   topology_ = std::move(topology);
   // According to the previous topology, this region's members could still reach the primary.
   if (was_heard) judge_.on_primary_heard();
+  judge_.on_topology();
   redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;
   if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);

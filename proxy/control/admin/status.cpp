@@ -316,6 +316,7 @@ Json shards_json(const ShardsReport& report, const std::string& home) {
                     {"replicas", Json::array()}});
   }
   return {{"home", home},
+          {"near", report.near},
           {"slots_served", report.slots_served},
           {"troubles", report.troubles},
           {"list", list}};

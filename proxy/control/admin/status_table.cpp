@@ -211,6 +211,8 @@ TableRows node_rows(const Json& status) {
   if (shards.is_object()) {
     rows.push_back({"shards", text_of(shards, "slots_served") + " slots served, home server " +
                                   text_of(shards, "home")});
+    if (const std::string near = shards.value("near", ""); !near.empty())
+      rows.push_back({"logins", "at " + near + ", the near primary"});
   } else {
     rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
   }

@@ -14,6 +14,7 @@
 #include "proxy/redis/rights.h"
 #include "session/own_command.h"
 #include "session/reply_writer.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {
@@ -107,6 +108,23 @@ bool stays_near(Backend& backend, const Client& client, const CommandRow& row) {
   }
 }
 
+// Whether a Redis Cluster's near primary answers the request. Libraries send these commands when
+// they connect. INFO ALL and the sections with statistics stay at the home server, so that a
+// monitor behind a load balancer keeps seeing one server's counters.
+bool suits_near_primary(Backend& backend, const Client& client, const CommandRow& row,
+                        std::string_view request) {
+  using enum CommandId;
+  if (!is(row, kInfo)) {
+    return is_any(row, kPing, kCommand, kCommandCount, kCommandDocs, kCommandInfo, kReadonly,
+                  kClusterInfo, kClusterNodes, kClusterShards, kClusterSlots) ||
+           stays_near(backend, client, row);
+  }
+  const std::vector<std::string_view> args = args_of(request);
+  return std::all_of(args.begin() + 1, args.end(), [](std::string_view section) {
+    return is_any_word(section, {"server", "replication", "cluster"});
+  });
+}
+
 // Whether the primary would give the same error, because the error depends only on the request and
 // on the Redis version.
 bool is_said_everywhere(std::string_view error) {
@@ -118,6 +136,7 @@ bool is_said_everywhere(std::string_view error) {
 
 const Replica::Place* Judge::replica() const {
   const Topology& topology = backend_.topology();
+  if (near_primary_) return &*near_primary_;
   if (topology.followed) return nullptr;  // Nothing keeps the users of followed servers in sync.
   Worker& worker = backend_.worker();
   if (!is_worth_asking(backend_, worker.settings())) return nullptr;
@@ -157,6 +176,16 @@ bool Judge::cut_off() const {
 // reads.
 bool Judge::hears_of_changes() const {
   return !backend_.sparing() && (may_read(backend_.worker()) || backend_.leads());
+}
+
+void Judge::on_topology() {
+  near_primary_.reset();
+  const std::optional<ShardServer>& server = backend_.topology().near_primary;
+  if (!server) return;
+  Replica::Place& place = near_primary_.emplace();
+  place.node = server->id;
+  place.address = peer_address(server->address);
+  place.server = server->endpoint;
 }
 
 void Judge::on_vacant() {
@@ -235,8 +264,10 @@ ReplicaLoginUpstream* ReplicaLoginUpstream::find(Backend& backend, Identity& ide
 }
 
 ReplicaLoginUpstream* ReplicaLoginUpstream::find(Backend& backend, const Client& client,
-                                                 const CommandRow& row) {
-  return stays_near(backend, client, row) ? find(backend, *client.identity) : nullptr;
+                                                 const CommandRow& row, std::string_view request) {
+  const bool suits = backend.topology().shards ? suits_near_primary(backend, client, row, request)
+                                               : stays_near(backend, client, row);
+  return suits ? find(backend, *client.identity) : nullptr;
 }
 
 Upstream& ReplicaLoginUpstream::for_login(Backend& backend) {
@@ -274,6 +305,7 @@ void ReplicaLoginUpstream::dial() {
   changes_ = LoginRule::changes();
   heard_ms_ = worker_.now_ms();
   if (place_.near) return dial_near();
+  if (backend_.topology().shards) return dial_server(place_.address, place_.server);
   dial_far(place_.address, place_.node, StreamKind::kReads, place_.epoch);
 }
 
@@ -300,7 +332,10 @@ void ReplicaLoginUpstream::pass_on(const Reply& reply) {
 void ReplicaLoginUpstream::on_tick(uint64_t now_ms) {
   if ((retired() && forsaken()) || long_unused()) return close();
   const bool patient = backend_.topology().cut_off() || intake_.partly_delivered();
-  const uint64_t silent_ms = patient ? kLinkSilentMsMax : kLoginSilenceMsMax;
+  // A near primary may stall in a fork or a slow command, and INFO should not change its server
+  // then.
+  const uint64_t usual_ms = backend_.topology().shards ? kStuckMsMax : kLoginSilenceMsMax;
+  const uint64_t silent_ms = patient ? kLinkSilentMsMax : usual_ms;
   const bool owes = connector_.opening() || (!paused() && front_age_us() > silent_ms * 1000);
   if (owes && now_ms - heard_ms_ > silent_ms) lost("it is silent", false);
 }

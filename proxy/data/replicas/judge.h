@@ -6,6 +6,9 @@
 //   - While this node is cut off from the primary, a replica may judge if it still has the users
 //     that the cluster last gave it. A client accepted there reaches the primary only through a
 //     connection that logs in afterwards, so that the primary checks the login too.
+//   - In front of a Redis Cluster, "the primary" is the home server, and the topology's near
+//   primary
+//     takes the replica's part.
 //
 // While no Redis may judge, the client waits as it does when there is no primary. Owned by one
 // worker.
@@ -14,6 +17,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -37,6 +41,7 @@ class Judge {
   // before the change is acknowledged. If not, the result of an earlier login cannot be reused.
   bool hears_of_changes() const;
 
+  void on_topology();
   // Call when the node has lost its primary, or has started without one.
   void on_vacant();
   // Call when the primary has answered a new connection.
@@ -62,6 +67,7 @@ class Judge {
   bool are_alike(const std::string& user, std::string_view one, std::string_view other);
 
   Backend& backend_;
+  std::optional<Replica::Place> near_primary_;
   // When this node's Redis was last the primary, allowed to serve reads, or allowed to judge
   // logins.
   uint64_t current_ms_ = 0;
@@ -91,8 +97,9 @@ class ReplicaLoginUpstream final : public Upstream {
   // The identity's connection of that role; null if the primary has to be asked.
   static ReplicaLoginUpstream* find(Backend& backend, Identity& identity,
                                     Role role = Role::kReplicaSession);
-  // Returns the connection for a client's command, or null if the primary has to answer it.
-  static ReplicaLoginUpstream* find(Backend& backend, const Client& client, const CommandRow& row);
+  // Returns the connection for a client's whole `request`, or null if the primary has to answer it.
+  static ReplicaLoginUpstream* find(Backend& backend, const Client& client, const CommandRow& row,
+                                    std::string_view request);
   // for_login() returns the connection that checks a login, and for_session() the connection for an
   // identity's HELLO and SELECT. Each leads to a replica or to the primary.
   static Upstream& for_login(Backend& backend);

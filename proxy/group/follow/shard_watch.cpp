@@ -62,6 +62,7 @@ ShardWatch::ShardWatch(uv_loop_t* loop, const ShardSettings& shards, ShardCounts
 
 void ShardWatch::set_settings(const Settings& settings) {
   if (!settings.redis) return;
+  near_.set_zone(settings.node.zone);
   const RedisSettings& redis = *settings.redis;
   access_ = {redis.username, redis.password,
              [this](const Endpoint& each) { return tls_.target(each); },
@@ -75,6 +76,7 @@ void ShardWatch::start(const TlsContexts& tls) {
 
 void ShardWatch::close() {
   polls_.clear();
+  near_.close();
   Followed::close();
 }
 
@@ -86,6 +88,7 @@ void ShardWatch::describe(NodeReport& node) const {
   ShardCounts::ByServer counts = counts_.all();
   ShardsReport& report = node.shards.emplace();
   report.troubles = troubles_;
+  if (topology_->near_primary) report.near = to_string(topology_->near_primary->endpoint);
   const auto add = [&](const ShardServer& server, bool primary) {
     const std::string endpoint = server.endpoint.port == 0 ? server.id : to_string(server.endpoint);
     std::string trouble = server.online ? "" : "the cluster counts it as failed";
@@ -130,6 +133,7 @@ void ShardWatch::on_timer() {
   for (PolledServer& each : polls_) {
     round || !each.idle() ? each.poll() : each.resolve();
   }
+  near_.poll();
   if (!round) return;
   round_at_ = now();
   read_counts();
@@ -148,6 +152,7 @@ void ShardWatch::read_counts() {
 
 void ShardWatch::match_polls() {
   std::vector<Endpoint> missing = survey_.wanted(now());
+  for (const Endpoint& each : near_.compared()) add_once(missing, each);
   polls_.remove_if(
       [&missing](const PolledServer& each) { return std::erase(missing, each.endpoint()) == 0; });
   for (const Endpoint& each : missing) polls_.emplace_back(loop_, each, access_, hooks()).poll();
@@ -161,6 +166,7 @@ PolledServer::Hooks ShardWatch::hooks() {
     return questions;
   };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
+    near_.on_poll(from.endpoint(), round.took);
     if (round.thorough) note_usage(from.endpoint(), round.replies.back());
     const std::span replies(round.replies.data(), round.replies.size() - (round.thorough ? 1 : 0));
     survey_.on_replies(from.endpoint(), address_text(from.address(), false), replies, now());
@@ -181,12 +187,14 @@ PolledServer::Hooks ShardWatch::hooks() {
 
 void ShardWatch::decide() {
   survey_.decide(now());
+  std::optional<ShardServer> near = near_.decide(survey_);
   match_polls();
   auto logged = std::exchange(troubles_, survey_.troubles());
   for (const auto& [server, why] : troubles_) {
     if (logged[server] != why) log_warning("shards_trouble", {{"server", server}, {"reason", why}});
   }
   Topology topology = survey_.topology();
+  topology.near_primary = std::move(near);
   if (topology == *topology_) return;
   log_shard_change(*topology_, topology);
   publish(std::move(topology));

@@ -10,6 +10,7 @@
 #include "health/shards/shard_survey.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/group/follow/followed.h"
+#include "proxy/group/follow/near_watch.h"
 #include "proxy/group/redis/polled_server.h"
 
 namespace azimuth {
@@ -42,6 +43,7 @@ class ShardWatch final : public Followed {
 
   PolledServer::Access access_;
   std::list<PolledServer> polls_;
+  NearWatch near_{loop_, access_, [this] { decide_soon(); }};
   Instant round_at_;
   std::atomic<bool> doubted_{false};
 };

@@ -121,7 +121,7 @@ void PolledServer::fail(Contact contact, const std::string& why, bool like_tls_p
 // --- rounds ------------------------------------------------------------------------------------
 
 void PolledServer::ask() {
-  round_ = {{}, now() >= thorough_at_};
+  round_ = {{}, now() >= thorough_at_, now()};
   const std::vector<std::string> requests = hooks_.questions(endpoint_, round_.thorough);
   client_.send_bytes(joined(requests, ""));
   asked_ = requests.size();
@@ -149,6 +149,7 @@ void PolledServer::on_reply(std::string reply) {
   round_.replies.push_back(std::move(reply));
   if (round_.replies.size() < asked_) return;
   if (round_.thorough) thorough_at_ = now() + kThoroughEvery;
+  round_.took = now() - phase_since_;
   has_answered_ = true;
   backoff_.reset();
   enter(Phase::kIdle);

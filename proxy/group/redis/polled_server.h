@@ -41,6 +41,8 @@ class PolledServer {
   struct Round {
     std::vector<std::string> replies;
     bool thorough = false;
+    Instant asked_at = {};
+    Duration took = {};  // from the first request to the last reply
   };
   struct Hooks {
     // Returns the requests of a round. `thorough` asks for the detailed set of requests, and is

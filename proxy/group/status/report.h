@@ -256,6 +256,7 @@ struct ShardsReport {
   std::vector<Server> servers;                // sorted by shard, with a shard's primary first
   std::size_t slots_served = 0;               // the number of slots whose primary is up
   std::string why;                            // why some slots are not served; empty if all are
+  std::string near;  // the near primary's endpoint; empty if the home server checks logins
   // The error of each server whose poll failed, by endpoint. The server need not be in `servers`.
   std::map<std::string, std::string> troubles;
 };
@@ -334,6 +335,11 @@ struct NodeReport {
   int64_t last_backup_unix_s = 0;  // when the last backup was taken at this node; 0: never
   ProcessFacts process;
   Findings findings;  // warnings and problems
+  // The changes of primary that this node has seen. Set only in the follow and Redis Cluster modes.
+  std::shared_ptr<const history::Report> seen = {};
+
+  // Returns the history of any mode, or null if this node keeps none.
+  const history::Report* changes() const { return cluster ? cluster->history.get() : seen.get(); }
 };
 
 }  // namespace azimuth
