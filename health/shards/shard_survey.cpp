@@ -87,11 +87,11 @@ void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
   server.zone = view->teller_zone;
   const ShardView::Node* const itself = view->find(view->teller);
   server.replicates = itself != nullptr ? itself->replicates : "";
-  server.isolated = view->isolated;
   server.well = true;
   // Schedule the server's next routine poll. The interval grows with the number of servers, so that
   // the whole cluster gets at most about one routine poll a second.
   server.due = now + std::max(kRevisitLeast, seconds(std::ssize(servers_)));
+  note_isolation(server, view->isolated, now);
   note_hearsay(*view);
   if (!chosen) {
     server.first_view = std::move(*view);
@@ -101,13 +101,25 @@ void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
 }
 
 void ShardSurvey::on_trouble(const Endpoint& asked, const std::string& reached,
-                             std::string_view why, Instant now) {
+                             std::string_view why, Instant now, bool silent) {
   if (find(asked) == nullptr) return;
   Server& server = servers_.at(to_string(asked));
   if (!reached.empty()) server.reached = reached;
   server.trouble = why.empty() ? "it answers with an empty error" : with_advice(why);
   server.well = false;
+  server.silent = silent;
   server.due = now + kRevisitTroubled;
+}
+
+// A cut concerns all servers at once, so service() must not wait for their routine polls, neither
+// when the cut begins nor when it heals.
+void ShardSurvey::note_isolation(Server& server, bool isolated, Instant now) {
+  if (!std::exchange(server.isolated, isolated) && isolated) {
+    for (auto& [name, other] : servers_) {
+      if (other.well && !other.isolated && other.replicates.empty()) other.due = {};
+    }
+  }
+  if (isolated && server.replicates.empty()) server.due = now + kRevisitTroubled;
 }
 
 std::vector<std::string_view> ShardSurvey::info_question(const Endpoint& asked) const {
@@ -447,6 +459,17 @@ std::string ShardSurvey::why_vacant() const {
   }
   if (shown == nullptr) return "the Redis Cluster has not been read yet";
   return what + ": " + to_string(shown->endpoint) + ": " + shown->trouble;
+}
+
+ShardService ShardSurvey::service() const {
+  if (!map_) return {};
+  return shard_service(*map_, [this](const ShardServer& each) -> ShardPoll {
+    using enum ShardPoll::Result;
+    const Server* const server = find(each.endpoint);
+    if (server == nullptr || server->unasked()) return {};
+    if (server->well) return {server->isolated ? kIsolated : kAnswers};
+    return {server->silent ? kSilent : kRefuses, server->trouble};
+  });
 }
 
 std::map<std::string, std::string> ShardSurvey::troubles() const {

@@ -16,6 +16,7 @@
 #include "conf/settings.h"
 #include "health/base/lookup.h"
 #include "health/redis/divergence.h"
+#include "health/shards/shard_service.h"
 #include "health/shards/shard_view.h"
 #include "router/topology.h"
 
@@ -36,8 +37,9 @@ class ShardSurvey {
   // empty if no server was reached. An unknown endpoint is ignored.
   void on_replies(const Endpoint& asked, const std::string& reached,
                   std::span<const std::string> replies, Instant now);
+  // `silent` says that the server has neither answered nor refused the connection.
   void on_trouble(const Endpoint& asked, const std::string& reached, std::string_view why,
-                  Instant now);
+                  Instant now, bool silent = false);
   // info_question() returns the INFO command to add to a poll, and on_info() takes its reply.
   std::vector<std::string_view> info_question(const Endpoint& asked) const;
   void on_info(const Endpoint& asked, std::string_view reply, Instant now);
@@ -51,6 +53,8 @@ class ShardSurvey {
   // Returns the current topology. Its `shards` points to the same object until the slot map
   // changes, so callers can detect a change by comparing pointers.
   Topology topology() const;
+  // Judges the current map by the latest polls.
+  ShardService service() const;
   // Returns a description of each server's current problem, by endpoint.
   std::map<std::string, std::string> troubles() const;
   // The endpoints of the replicas that have failed to apply a write.
@@ -77,6 +81,7 @@ class ShardSurvey {
     std::string reached, trouble, own_id, zone, replicates;
     bool isolated = false;
     bool well = false;
+    bool silent = false;
     Divergence divergence;
     std::optional<ShardView> first_view;  // A seed's view, kept until the cluster is chosen.
 
@@ -97,6 +102,7 @@ class ShardSurvey {
   bool is_rebuilt(const ShardView& view, const Server& teller) const;
   bool believes(const ShardView& view, const Server& teller, Instant now) const;
   void adopt(ShardView view, const Endpoint& teller, Instant now);
+  void note_isolation(Server& server, bool isolated, Instant now);
   void choose_cluster(Instant now);
   void note_hearsay(const ShardView& view);
   std::vector<Endpoint> addresses_of(const ShardView::Node& node) const;

@@ -256,7 +256,8 @@ Reasons Control::why_not_ready() const {
   if (group_) {
     reasons = group_->why_not_ready();
   } else if (const std::optional<RedisSettings> redis = watched_redis()) {
-    reasons = why_redis_not_ready(to_string(redis->address), watch_.get());
+    const Why why = why_redis_not_ready(to_string(redis->address), watch_.get());
+    reasons = following_ ? following_->why_not_ready(why, starting_) : why;
   } else {
     reasons = coded(WhyCode::kNoPrimary, "there is no primary: " + topology_->why);
   }

@@ -33,6 +33,10 @@ class Followed {
 
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
   virtual void describe(NodeReport& node) const = 0;
+  // Returns why the node is not ready, while the topology has a primary. `of_primary` is what is
+  // wrong with that primary, if anything. `starting` is true until the node has first been ready,
+  // and for five seconds at most.
+  virtual Why why_not_ready(Why of_primary, bool /*starting*/) const { return of_primary; }
   // The value for HoldSettings::timeout_ms while Settings::hold_suits_sentinels is set.
   virtual std::uint32_t suitable_hold_ms() const { return HoldSettings().timeout_ms; }
 

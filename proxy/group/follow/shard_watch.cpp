@@ -96,17 +96,14 @@ void ShardWatch::describe(NodeReport& node) const {
     report.servers.push_back({report.slots.size(), primary, server.id, endpoint, server.address,
                               server.zone, trouble, counts[server.id]});
   };
+  const ShardService service = survey_.service();
+  report.slots_served = service.slots_served;
+  report.why = service.why_unserved;
   if (const std::vector<SlotRange> gaps = map.unassigned(); !gaps.empty()) {
     report.why = "the cluster is not whole: no server has the slots " + slots_text(gaps);
   }
   for (const Shard& shard : map.shards) {
     add(shard.primary, true);
-    if (const ShardsReport::Server& primary = report.servers.back(); primary.trouble.empty()) {
-      report.slots_served += count_slots(shard.slots);
-    } else if (report.why.empty() && !shard.slots.empty()) {
-      report.why = "the slots " + slots_text(shard.slots) + " are at " + primary.endpoint + ": " +
-                   primary.trouble;
-    }
     for (const ShardServer& replica : shard.replicas) add(replica, false);
     report.slots.push_back(shard.slots);
   }
@@ -116,9 +113,17 @@ void ShardWatch::describe(NodeReport& node) const {
   }
   node.why = topology_->vacant() ? coded(WhyCode::kNoPrimary, topology_->why)
                                  : coded(WhyCode::kShardDown, report.why);
+  node.why.add(coded(WhyCode::kNoConnection, service.why_cut_off));
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
   for (const std::string& server : survey_.diverged())
     node.findings.push_back(replica_diverged(server));
+}
+
+// Another primary soon replaces a lost home server, or else all nodes have lost it alike.
+Why ShardWatch::why_not_ready(Why of_primary, bool starting) const {
+  const ShardService service = survey_.service();
+  if (!service.why_cut_off.empty()) return coded(WhyCode::kNoConnection, service.why_cut_off);
+  return service.reaches_cluster && !starting ? Why{} : std::move(of_primary);
 }
 
 // --- polling -----------------------------------------------------------------------------------
@@ -177,7 +182,7 @@ PolledServer::Hooks ShardWatch::hooks() {
     if (contact != Contact::kRefuses && from.has_untried_address()) return;
     const bool reached = contact == Contact::kRefuses;
     survey_.on_trouble(from.endpoint(), reached ? address_text(from.address(), false) : "", why,
-                       now());
+                       now(), !reached && !(contact == Contact::kDown && from.was_refused()));
     decide_soon();
   };
   return hooks;

@@ -24,6 +24,7 @@ class ShardWatch final : public Followed {
   void start(const TlsContexts& tls) override;
   void close() override;
   void describe(NodeReport& node) const override;
+  Why why_not_ready(Why of_primary, bool starting) const override;
 
   // Requests a refresh of the slot map within 50 ms. With more than 50 servers, the limit is 1 ms
   // per server. Any thread may call this, at any rate.

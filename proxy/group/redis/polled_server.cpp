@@ -101,6 +101,7 @@ void PolledServer::log_in(Phase phase) {
 // Sentinel closes all client connections to the server that it promotes. So if a working connection
 // is lost, reconnect at once, and do not report the server as down.
 void PolledServer::on_lost(std::string_view why, int error) {
+  was_refused_ = error == -ECONNREFUSED;
   if (error == RedisClient::kUnreadable) return fail(Contact::kDown, kNotLikeRedis, true);
   if (!has_answered_)
     return fail(Contact::kDown, std::string(why), error == 0 || error == -ECONNRESET);

@@ -81,6 +81,9 @@ class PolledServer {
   // Whether the last failure was that the server closed or reset the connection, or sent something
   // other than a reply. A TLS port does that to a client without TLS.
   bool may_want_tls() const { return may_want_tls_; }
+  // Whether the last attempt to connect was refused, so that the machine is up and the server is
+  // not.
+  bool was_refused() const { return was_refused_; }
 
  private:
   enum class Phase : std::uint8_t {
@@ -117,6 +120,7 @@ class PolledServer {
   Instant phase_since_, dialed_at_, retry_at_, thorough_at_;
   Backoff backoff_{milliseconds(20), milliseconds(500)};
   bool may_want_tls_ = false;
+  bool was_refused_ = false;
   bool has_answered_ = false;  // a round has completed on the current connection
   bool can_log_out_ = true;
 
