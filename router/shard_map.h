@@ -48,6 +48,10 @@ struct ShardMap {
   // Failed primaries that no longer own any slots, usually because a failover has replaced them.
   // They may come back as replicas.
   std::vector<ShardServer> replaced = {};
+  // The map comes from a server that cannot reach a majority of the primaries. So it may not show
+  // which servers the majority has marked as failed.
+  bool from_minority = false;
+  bool writes_need_replicas = false;  // Some server has min-replicas-to-write.
 
   // Returns an index into `shards`, or nothing if the slot is unassigned. Too slow for the data
   // path.

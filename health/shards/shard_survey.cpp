@@ -130,6 +130,7 @@ void ShardSurvey::on_info(const Endpoint& asked, std::string_view reply, Instant
   if (find(asked) == nullptr) return;
   Server& server = servers_.at(to_string(asked));
   server.divergence.observe(InfoFields(reply), info_value(reply, "role") == "master");
+  server.writes_need_replicas = !info_value(reply, "min_slaves_good_slaves").empty();
   if (server.divergence.found()) server.due = now + kRevisitTroubled;
 }
 
@@ -329,6 +330,9 @@ ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
 
 ShardMap ShardSurvey::make_map() const {
   ShardMap map;
+  map.from_minority = view_.isolated;
+  map.writes_need_replicas = std::ranges::any_of(
+      servers_, [](const auto& each) { return each.second.writes_need_replicas; });
   std::map<std::string_view, Shard> by_primary;
   for (const ShardView::Node& node : view_.nodes) {
     std::string_view primary = node.replicates;

@@ -82,6 +82,7 @@ class ShardSurvey {
     bool isolated = false;
     bool well = false;
     bool silent = false;
+    bool writes_need_replicas = false;
     Divergence divergence;
     std::optional<ShardView> first_view;  // A seed's view, kept until the cluster is chosen.
 
