@@ -15,6 +15,11 @@ std::optional<Finding> started_empty(const history::Report& report, std::int64_t
   if (last == report.records.rend() || last->kind == history::Kind::kRestore ||
       std::abs(now_unix_ms - last->unix_ms) >= kShownForMs)
     return std::nullopt;
+  if (report.seen_since_unix_ms) {
+    return warning_of("started_empty", last->to, last->outcome,
+                      "`azimuth history` says when; unless this is a cache, restore a backup, and "
+                      "set `appendonly yes` at all servers; this warning ends after an hour");
+  }
   return warning_of("started_empty", last->to,
                     "all keys were lost: " + last->to + " started empty as the primary",
                     "`azimuth history` says when; unless this is a cache, bring the data back with "

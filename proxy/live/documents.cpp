@@ -126,8 +126,10 @@ json change_json(const history::Record& record) {
                  {"title", record.title},
                  {"cause", names_person ? record.cause : in_plain_words(record.cause)},
                  {"outcome", record.outcome}};
-  // The primary of a split's smaller side does not end the term of the other primary.
-  if (!record.to.empty() && record.kind != history::Kind::kSplit) object["primary"] = record.to;
+  // The primary of a split's smaller side does not end the term of the other primary, and neither
+  // does the primary of another shard.
+  if (!record.to.empty() && record.kind != history::Kind::kSplit && record.slots.empty())
+    object["primary"] = record.to;
   if (record.pause_ms) object["pause_ms"] = *record.pause_ms;
   return object;
 }
@@ -184,7 +186,8 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   if (picture.last_change) document["last_change"] = change_json(*picture.last_change);
   put_rankings(document, picture, viewer);
   document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
-  if (node.cluster) document["revisions"]["changes"] = revisions.changes;
+  if (node.changes() != nullptr) document["revisions"]["changes"] = revisions.changes;
+  if (node.seen) document["seen_since"] = node.seen->seen_since_unix_ms.value_or(0);
   json& setup = document["setup"] = json::array();
   for (const SetupFact& each : picture.setup)
     setup.push_back({{"label", each.label}, {"value", each.value}, {"detail", each.detail}});

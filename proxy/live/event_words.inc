@@ -156,6 +156,7 @@
 {"source_not_marked", "{} could not record the takeover"},
 
 // Followed servers and Redis Cluster
+{"primary_changed", "{} saw a change of primary that may have lost writes"},
 {"follow_vacant", "{} finds no primary"},
 {"follow_hold_short", "{} gives up on commands before Sentinel can replace a primary"},
 {"change_missed", "A CONFIG SET at {} missed a server"},

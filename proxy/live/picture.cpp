@@ -108,6 +108,10 @@ class Painter {
     judge();
     add_clients_view();
     if (node_.cluster) add_last_change(node_.cluster->history->records);
+    if (node_.seen && !node_.seen->records.empty() && picture_.tone != Tone::kBad) {
+      picture_.last_change = node_.seen->records.back();
+      if (picture_.last_change->pause_ms) picture_.pause_ms = picture_.last_change->pause_ms;
+    }
     return std::move(picture_);
   }
 

@@ -125,7 +125,7 @@ std::string Site::events_revision() const {
 }
 
 std::string Site::changes_revision(const NodeReport& node) const {
-  return node.cluster ? started_ + "-" + std::to_string(node.cluster->history->revision) : "";
+  return node.changes() != nullptr ? started_ + "-" + std::to_string(node.changes()->revision) : "";
 }
 
 const std::string& Site::present(Viewer viewer) {
@@ -156,8 +156,8 @@ std::optional<Resource> Site::serve(std::string_view path, Viewer viewer) {
   }
   if (path == "/live/changes") {
     const NodeReport node = report_();
-    if (!node.cluster) return std::nullopt;
-    const auto make = [&node] { return changes_json(node.cluster->history->records); };
+    if (node.changes() == nullptr) return std::nullopt;
+    const auto make = [&node] { return changes_json(node.changes()->records); };
     return Resource{kJsonType, changes_.at(changes_revision(node), make)};
   }
   return find_asset(path);

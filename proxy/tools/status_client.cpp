@@ -219,7 +219,7 @@ int AskedNode::print_status(bool as_json, StatusPart part) const {
 int AskedNode::print_history(bool as_json, std::int64_t since_unix_ms) const {
   const HttpReply reply = authorized(http_request(endpoint_, "GET", "/history", kTimeoutMs));
   if (reply.status == 404)
-    give_up("this node keeps no history: it is in no cluster, or its release is older");
+    give_up("this node keeps no history: it proxies a single Redis, or its release is older");
   if (reply.status != 200) no_answer("HTTP status " + std::to_string(reply.status));
   const Json whole = Json::parse(reply.body, nullptr, false);
   if (!member(whole, "records").is_array()) no_answer("what listens there is no azimuth");

@@ -183,8 +183,8 @@ AdminResponse admin_page(std::string_view path, const NodeReport& node, WorkerMe
   if (path == "/readyz" || path == "/readyz/reads") return readiness_page(node, false);
   if (path == "/readyz/synced") return readiness_page(node, true);
   if (path == "/status") return {200, "application/json", status_json(node, workers) + "\n"};
-  if (path == "/history" && node.cluster)
-    return {200, "application/json", one_line(history_document(*node.cluster->history)) + "\n"};
+  if (path == "/history" && node.changes() != nullptr)
+    return {200, "application/json", one_line(history_document(*node.changes())) + "\n"};
   if (path == "/metrics") return {200, kPrometheusContentType, prometheus_text(node, workers)};
   if (path == "/tables") return {200, "text/html; charset=utf-8", status_page(node, workers)};
   return {.status = 404,

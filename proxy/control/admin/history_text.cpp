@@ -41,7 +41,9 @@ Json history_record_json(const history::Record& record) {
           {"unacknowledged", record.unacknowledged},
           {"aof", to_string(record.aof)},
           {"doubt_unix_ms", record.doubt ? Json(record.doubt->from_unix_ms) : Json(nullptr)},
-          {"doubt_ms", record.doubt ? Json(record.doubt->ms) : Json(nullptr)}};
+          {"doubt_ms", record.doubt ? Json(record.doubt->ms) : Json(nullptr)},
+          {"slots", record.slots},
+          {"lacked_bytes", record.lacked_bytes}};
 }
 
 // Returns "-" if the pause is unknown, as text_of() does.
@@ -68,7 +70,12 @@ Json history_document(const history::Report& report, std::size_t records_max) {
         (has_outcome(*each) && std::none_of(each + 1, all.end(), has_outcome)))
       records.push_back(history_record_json(*each));
   }
-  return {{"records", std::move(records)}};
+  Json document = {{"records", std::move(records)}};
+  if (const auto since = report.seen_since_unix_ms) {
+    document["seen_since"] = record_time(*since);
+    document["seen_since_unix_ms"] = *since;
+  }
+  return document;
 }
 
 Json history_since(const Json& document, std::int64_t unix_ms) {
@@ -76,7 +83,9 @@ Json history_since(const Json& document, std::int64_t unix_ms) {
   for (const Json& each : member(document, "records")) {
     if (number_of(each, "unix_ms") >= static_cast<double>(unix_ms)) records.push_back(each);
   }
-  return {{"records", std::move(records)}};
+  Json wanted = document.is_object() ? document : Json::object();
+  wanted["records"] = std::move(records);
+  return wanted;
 }
 
 std::string history_text(const Json& document) {
@@ -90,7 +99,13 @@ std::string history_text(const Json& document) {
     add("    writes paused  ", record_pause(each));
     add("    outcome        ", text_of(each, "outcome_text"));
   }
-  return text.empty() ? "No change is recorded.\n" : text;
+  if (text.empty()) text = "No change is recorded.\n";
+  if (const std::string since = text_of(document, "seen_since"); since != "-") {
+    text += "\nThis is what this node has seen since its start at " + since +
+            ", and is kept in memory only.\nA pause is measured by this node's polls of the "
+            "servers, and is left out if they cannot tell.\n";
+  }
+  return text;
 }
 
 std::string last_change_line(const Json& document) {

@@ -410,6 +410,9 @@ void append_group_facts(Text& text, const NodeReport& node) {
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
   if (node.cluster->merges) append_merges(text, *node.cluster->merges);
   append_set_aside(text, node);
+}
+
+void append_history_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_started_empty",
               "Whether a primary has started empty in the last hour, although the cluster had "
               "keys. A restore resets it.",
@@ -536,6 +539,7 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   Text text;
   append_node_facts(text, node);
   append_usage(text, node);
+  if (node.changes() != nullptr) append_history_facts(text, node);
   if (node.cluster || node.follow) append_member_facts(text, node);
   if (node.follow) append_sentinels(text, *node.follow);
   if (node.shards) append_shard_facts(text, *node.shards);

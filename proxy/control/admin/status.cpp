@@ -458,6 +458,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   if (node.cluster) document["cluster"]["back_pressure"] = back_pressure_json(node);
   if (node.follow) document["follow"] = follow_json(*node.follow);
   if (node.shards) document["shards"] = shards_json(*node.shards, node.primary.value_or(""));
+  if (node.seen) document["history"] = history_document(*node.seen, kRecordsInStatus);
   document["counters"] = counters_json(workers);
   document["process"] = {{"resident_bytes", node.process.resident_bytes},
                          {"cpu_seconds", node.process.cpu_seconds},

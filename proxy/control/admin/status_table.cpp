@@ -216,6 +216,8 @@ TableRows node_rows(const Json& status) {
   } else {
     rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
   }
+  if (std::string line = last_change_line(member(status, "history")); !line.empty())
+    rows.push_back({"changed", std::move(line)});
   rows.push_back({"zone", text_of(status, "zone") + ", region " + text_of(status, "region")});
   rows.push_back({"listen", names_of(status, "listen")});
   rows.push_back({"redis", redis_line(member(status, "redis"))});

@@ -43,13 +43,20 @@ function entry(change) {
         change.pause_ms !== undefined && h('span', {class: 'detail pause'}, 'writes paused for ', h('b', {}, timespan(change.pause_ms)))));
 }
 
+/** @type {(since?: number) => Child} */
+function ownView(since) {
+  if (since === undefined) return null;
+  const at = new Date(since + state.clockShift);
+  return h('p', {class: 'detail'}, `As seen by this node since its start on ${DATE.format(at)}, ${TIME.format(at)}. Kept in memory only.`);
+}
+
 /** @type {(latest: State) => void} */
 export function showChanges(latest) {
   state = latest;
   const {changes} = state;
   const shown = showsAll ? changes : changes.slice(0, CHANGES_AT_FIRST);
   byId('history').hidden = changes.length === 0;
-  update(byId('changes'), band(shown), h('ol', {}, shown.map(entry)));
+  update(byId('changes'), band(shown), h('ol', {}, shown.map(entry)), ownView(state.now.seen_since));
   const button = byId('all-changes');
   button.hidden = changes.length <= CHANGES_AT_FIRST;
   button.setAttribute('aria-expanded', String(showsAll));

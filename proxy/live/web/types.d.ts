@@ -92,6 +92,7 @@ interface Now {
   regions: Region[];
   pause_ms?: number;
   last_change?: Change;
+  seen_since?: number;
   rankings: Rankings;
   ranking_notes: string[];
 }
