@@ -120,6 +120,14 @@ bool says_yes(std::span<const std::string_view> args, std::string_view reply) {
   return row != nullptr && std::ranges::any_of(row->yes, begins);
 }
 
+bool is_provoked_error(std::string_view reply) {
+  const auto begins = [reply](std::string_view yes) {
+    return yes.starts_with("-ERR ") && reply.starts_with(yes);
+  };
+  return std::ranges::any_of(kRows,
+                             [&](const Row& row) { return std::ranges::any_of(row.yes, begins); });
+}
+
 std::string_view local_only_setting(std::string_view command,
                                     std::span<const std::string_view> args) {
   if (command == "debug") return "enable-debug-command";

@@ -30,6 +30,8 @@ struct AclQuestion {
 AclQuestion question_for(std::span<const std::string_view> args, bool has_failover = true);
 // Whether `reply`, the complete reply to question_for(args), shows that the user is permitted.
 bool says_yes(std::span<const std::string_view> args, std::string_view reply);
+// Whether `reply` is an error that some question_for() provokes on purpose from a permitted user.
+bool is_provoked_error(std::string_view reply);
 
 // Returns the Redis setting that can restrict this command to local clients, or an empty view. This
 // covers DEBUG, MODULE LOAD and CONFIG SET of a path. Azimuth must enforce that setting itself,

@@ -93,6 +93,18 @@ def a_subscriber_with_half_a_message_is_disconnected(stage):
 
 
 @only_azimuth
+def a_permission_check_counts_as_an_error_only_if_it_refuses(stage):
+    node = Node(stage, stage.redis())
+    with node.client() as client:
+        # Older servers lack the last three subcommands.
+        replies = [client.cmd("CLIENT", *words.split())
+                   for words in ("SETNAME a", "REPLY ON", "NO-EVICT OFF", "SETINFO LIB-NAME a", "SETINFO LIB-VER 1")]
+        assert replies[:2] == ["OK", "OK"], replies
+        assert node.status()["counters"]["errors"]["redis"] == sum(each != "OK" for each in replies), replies
+    node.stop()
+
+
+@only_azimuth
 def one_error_counts_once(stage):
     node = Node(stage, stage.redis())
     with node.client() as client:

@@ -8,6 +8,7 @@
 #include "proxy/data/worker.h"
 #include "router/emulated_mode.h"
 #include "session/function_filter.h"
+#include "session/permission.h"
 #include "session/replication_info.h"
 #include "session/reply_writer.h"
 
@@ -31,8 +32,18 @@ void record_latency(Worker& worker, const Client& client, const Entry& first, ui
     worker.record_slow(client, first, took_us);
 }
 
-void count_reply(Worker& worker, Client& client, const Entry& entry, bool error) {
-  if (error && !entry.answered()) worker.metrics().count_error(ErrorKind::kRedis);
+// Whether `reply` only shows that the user may run a CLIENT or AZIMUTH command.
+bool is_permission(const Entry& entry, std::string_view reply) {
+  const CommandRow* const row = entry.row();
+  return row != nullptr && (row->handling == Handling::kClient || entry.is(CommandId::kAzimuth)) &&
+         is_provoked_error(reply);
+}
+
+// `collected` is the reply, if azimuth reads it instead of passing it on.
+void count_reply(Worker& worker, Client& client, const Entry& entry, bool error,
+                 std::string_view collected = {}) {
+  if (error && !entry.answered() && !is_permission(entry, collected))
+    worker.metrics().count_error(ErrorKind::kRedis);
   // As in Redis, the time that a command blocks is no latency.
   if (entry.topic != Topic::kBlocking) {
     record_latency(worker, client, entry, !entry.write, entry.write);
@@ -191,7 +202,7 @@ void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text)
     if (!entry.silent) worker.clients().reply(*client, text);
     return on_replied(worker, entry, error.empty() ? text[0] : '-', text.size());
   }
-  count_reply(worker, *client, entry, !error.empty());
+  count_reply(worker, *client, entry, !error.empty(), text);
   read_reply(worker, *client, entry, text);
   if (!client->closing && !client->owed.any()) on_drained(worker, *client);
 }
