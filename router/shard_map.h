@@ -20,6 +20,7 @@ struct ShardServer {
   std::string zone;       // the server's availability zone; empty if unknown
   bool online = true;     // false if the cluster considers the server failed
   bool diverged = false;  // true for a replica that has failed to apply a write (invariant I15)
+  bool electable = true;  // false if the server has cluster-replica-no-failover
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
 };

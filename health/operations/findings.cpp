@@ -320,9 +320,8 @@ Finding stray_redis(const std::string& address, std::uint64_t keys) {
                     "systemctl disable --now redis-server`)");
 }
 
-Finding shard_down(const std::string& why) {
-  return problem_of("shard_down", "shards", why,
-                    "start that server, or run CLUSTER FAILOVER FORCE at a replica of it");
+Finding shard_down(const std::string& why, const std::string& advice) {
+  return problem_of("shard_down", "shards", why, advice);
 }
 
 Finding password_differs(const std::string& primary, const std::string& error) {

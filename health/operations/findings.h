@@ -115,8 +115,9 @@ Finding secret_fails(const std::string& address, const std::string& fault);
 Finding writes_fail(const std::string& address, const RedisTrouble& why);
 // Warns of a Redis outside the cluster that uses the default port and needs no password.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
-// Reports that a shard of a Redis Cluster is down. `why` names the slots and their server.
-Finding shard_down(const std::string& why);
+// Reports that a shard of a Redis Cluster is down. `why` names the slots and their server, and
+// `advice` comes from outage_advice().
+Finding shard_down(const std::string& why, const std::string& advice);
 // Reports that the primary's Redis answered `error` to a login that the local Redis accepts.
 Finding password_differs(const std::string& primary, const std::string& error);
 // Reports a replica that has failed to apply a write. `lack` says why the replica may be unable to

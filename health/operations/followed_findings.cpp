@@ -91,6 +91,14 @@ void treat_as_discovered(Finding& finding) {
       "remove it with CLUSTER FORGET or SENTINEL RESET";
 }
 
+void treat_as_listed(Finding& finding, const std::string& setting) {
+  if (finding.name != "redis_down" || finding.advice.find("redis.address") == std::string::npos)
+    return;
+  finding.advice =
+      "start it; if it runs, check the firewall, the TLS settings, and its address in " + setting +
+      "; if it is gone for good, remove it there";
+}
+
 Findings grouped_by_server(const Findings& findings) {
   Findings groups;
   std::vector<std::vector<std::string>> others;  // the further servers of each group

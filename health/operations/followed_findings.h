@@ -27,6 +27,8 @@ Finding not_examined(const std::string& address);
 // Adapts a finding to a server that the settings do not list. A problem becomes a warning, because
 // the node itself reports a problem if its clients suffer.
 void treat_as_discovered(Finding& finding);
+// Adapts a finding about a server that `setting` lists. Advice about redis.address does not apply.
+void treat_as_listed(Finding& finding, const std::string& setting);
 
 // Merges findings that differ only in their server. The first one stays, and names the others.
 Findings grouped_by_server(const Findings& findings);

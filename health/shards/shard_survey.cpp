@@ -131,6 +131,7 @@ void ShardSurvey::on_info(const Endpoint& asked, std::string_view reply, Instant
   Server& server = servers_.at(to_string(asked));
   server.divergence.observe(InfoFields(reply), info_value(reply, "role") == "master");
   server.writes_need_replicas = !info_value(reply, "min_slaves_good_slaves").empty();
+  server.offset = InfoFields(reply).number("slave_repl_offset");
   if (server.divergence.found()) server.due = now + kRevisitTroubled;
 }
 
@@ -188,9 +189,12 @@ void ShardSurvey::adopt(ShardView view, const Endpoint& teller, Instant now) {
     const ShardView::Node* const old = before.find(node.id);
     if (old == nullptr && !before.nodes.empty()) known.new_until = now + kNewFor;
     const bool same = old != nullptr && old->ip == node.ip && old->failed == node.failed &&
-                      old->primary == node.primary;
+                      old->primary == node.primary && old->suspected == node.suspected;
+    // The replicas of a lost primary are asked for their last offsets.
+    const ShardView::Node* const leader = view_.find(node.replicates);
+    const bool orphaned = leader != nullptr && (leader->failed || leader->suspected);
     Server* const server = find_in(servers_, to_string(known.endpoint));
-    if (server != nullptr && !same) server->due = {};
+    if (server != nullptr && (!same || orphaned)) server->due = {};
   }
   note_hearsay(view_);
   // Poll an endpoint again at once if the node that last answered there has left the cluster. A
@@ -312,6 +316,7 @@ void ShardSurvey::decide(Instant now) {
 
 ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
   ShardServer out{node.id, nodes_.at(node.id).endpoint, {}, node.zone, !node.failed};
+  out.electable = node.electable;
   // A server of another cluster gets no address, so that no command is sent to it.
   if (const Server* const server = find(node); server != nullptr && !server->foreign) {
     out.address = has_numeric_host(out.endpoint) ? to_string(out.endpoint) : server->reached;
@@ -474,6 +479,13 @@ ShardService ShardSurvey::service() const {
     if (server->well) return {server->isolated ? kIsolated : kAnswers};
     return {server->silent ? kSilent : kRefuses, server->trouble};
   });
+}
+
+OutagePoll ShardSurvey::outage_poll(const ShardServer& server) const {
+  const Server* const polled = find(server.endpoint);
+  const ShardView::Node* const node = view_.find(server.id);
+  if (polled == nullptr || node == nullptr) return {.answers = false};
+  return {polled->trouble.empty(), node->suspected, polled->offset};
 }
 
 std::map<std::string, std::string> ShardSurvey::troubles() const {

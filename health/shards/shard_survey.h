@@ -16,6 +16,7 @@
 #include "conf/settings.h"
 #include "health/base/lookup.h"
 #include "health/redis/divergence.h"
+#include "health/shards/shard_outage.h"
 #include "health/shards/shard_service.h"
 #include "health/shards/shard_view.h"
 #include "router/topology.h"
@@ -55,6 +56,8 @@ class ShardSurvey {
   Topology topology() const;
   // Judges the current map by the latest polls.
   ShardService service() const;
+  // `server` must be in a map that this survey has made.
+  OutagePoll outage_poll(const ShardServer& server) const;
   // Returns a description of each server's current problem, by endpoint.
   std::map<std::string, std::string> troubles() const;
   // The endpoints of the replicas that have failed to apply a write.
@@ -83,6 +86,7 @@ class ShardSurvey {
     bool well = false;
     bool silent = false;
     bool writes_need_replicas = false;
+    std::uint64_t offset = 0;  // the replication offset, in bytes
     Divergence divergence;
     std::optional<ShardView> first_view;  // A seed's view, kept until the cluster is chosen.
 

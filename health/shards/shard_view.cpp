@@ -145,7 +145,7 @@ Result<ShardView> view_of(std::vector<NodesLine> lines) {
   for (NodesLine& line : lines) {
     if (line.myself) view.teller = line.node.id;
     if (!line.node.slots.empty()) ++owners;
-    if (!line.node.slots.empty() && !line.suspected && !line.node.failed) ++reached;
+    if (!line.node.slots.empty() && !line.node.suspected && !line.node.failed) ++reached;
     view.nodes.push_back(std::move(line.node));
   }
   view.isolated = 2 * reached <= owners;
@@ -181,7 +181,8 @@ std::optional<NodesLine> read_nodes_line(std::string_view text) {
     if (flag == "myself") line.myself = true;
     if (flag == "master") node.primary = true;
     if (flag == "fail" || flag == "noaddr") node.failed = true;
-    if (flag == "fail?") line.suspected = true;
+    if (flag == "fail?") node.suspected = true;
+    if (flag == "nofailover") node.electable = false;
     if (flag == "handshake") line.joining = true;
   }
   const std::string_view primary = take_until(text, ' ');

@@ -29,6 +29,8 @@ struct ShardView {
     std::uint64_t epoch = 0;
     bool failed = false;
     std::vector<SlotRange> slots;  // The node's slot ranges, in ascending order.
+    bool suspected = false;  // The server that gave the view gets no answer from this node.
+    bool electable = true;   // false if the node has cluster-replica-no-failover
 
     friend bool operator==(const Node&, const Node&) = default;
   };
@@ -49,7 +51,7 @@ struct ShardView {
 struct NodesLine {
   ShardView::Node node;  // The fields `endpoint` and `zone` are not filled in.
   std::string_view host_name, port;
-  bool myself = false, suspected = false, joining = false;
+  bool myself = false, joining = false;
   bool imports = false;  // This primary is importing a slot.
   std::vector<std::string_view>
       migrates_to;  // The ids of the nodes to which this primary is migrating slots.

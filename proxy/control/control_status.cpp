@@ -109,8 +109,6 @@ NodeReport Control::node_status() {
     add_reason(node.why, WhyCode::kListenerLogin, each.text);
     node.findings.push_back(each);
   }
-  if (node.shards && !node.shards->why.empty())
-    node.findings.push_back(shard_down(node.shards->why));
   if (node.redis && node.redis->writes_fail)
     node.findings.push_back(
         writes_fail(node.redis->address, trouble_with_writes(watch_->probe().state())));

@@ -275,11 +275,21 @@ void add_members_too_old(const Reasons& reasons, Findings& all) {
   }
 }
 
-// Returns the running node's report, with the finding that only `azimuth doctor` shows. That
-// finding assumes that each Redis restarts as it runs now. So it is left out while another finding
-// says that a member's `appendonly` is amiss.
+// Returns what a running node says of a Redis Cluster's zones, or null.
+const Finding* placement_in(const NodeReport& node) {
+  if (!node.shards || node.shards->placement.finding.name.empty()) return nullptr;
+  return &node.shards->placement.finding;
+}
+
+// Returns the running node's report, with the findings that only `azimuth doctor` shows. The one
+// about a power cut assumes that each Redis restarts as it runs now. So it is left out while
+// another finding says that a member's `appendonly` is amiss.
 NodeReport report_for_doctor(const Json& status) {
   NodeReport node = report_in(status);
+  if (const Finding* const placement = placement_in(node)) {
+    if (std::ranges::count(node.findings, placement->name, &Finding::name) == 0)
+      node.findings.push_back(*placement);
+  }
   if (!node.cluster || !node.cluster->power_cut) return node;
   const auto is_about_aof = [](const config::Note& note) {
     return note.text.find("appendonly") != std::string::npos;
@@ -356,6 +366,9 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   const bool can_tell = settings.cluster || endpoint.ok() || run.unit != RunSight::Unit::kNone;
   if (can_tell) all.push_back(running_finding(settings.node.id, options->config_file, run));
   NodeReport node = report_for_doctor(status);
+  // The node has polled every server for its zone, so its verdict replaces this command's own.
+  if (const Finding* const placement = placement_in(node))
+    std::erase_if(all, [&](const Finding& each) { return each.name == placement->name; });
   add_findings_of_node(node.findings, all);
   add_members_too_old(node.why, all);
   node.findings = std::move(all);

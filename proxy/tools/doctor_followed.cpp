@@ -9,6 +9,7 @@
 
 #include "health/following/sentinel_panel.h"
 #include "health/operations/followed_findings.h"
+#include "health/shards/placement_report.h"
 #include "health/shards/shard_survey.h"
 #include "proxy/base/clock.h"
 #include "proxy/tools/doctor_redis.h"
@@ -69,6 +70,7 @@ class FollowedExam {
     for (const ShardServer& each : map->replaced) add(each.endpoint, true);
     visit_all();
     Findings all = judge_all();
+    all.push_back(report_placement(*map).finding);
     const auto is_unset = [](const ServerVisit& each) { return each.min_replicas == "0"; };
     if (std::ranges::any_of(visits_, is_unset)) {
       if (const auto found = min_replicas_finding(*map)) all.push_back(*found);
@@ -91,6 +93,7 @@ class FollowedExam {
     }
     visit_all();
     Findings all = judge_all();
+    for (Finding& each : of_sentinels) treat_as_listed(each, "follow.sentinels");
     append_findings(all, of_sentinels);
     return all;
   }
@@ -169,7 +172,9 @@ class FollowedExam {
       if (!run_id.empty() && !run_ids.insert(run_id).second && server.discovered) continue;
       Findings found = judge_server(server.answers, settings_);
       append_findings(found, server.answers.trouble);
-      if (server.discovered) std::ranges::for_each(found, treat_as_discovered);
+      const char* const setting = settings_.shards ? "shards.nodes" : "follow.nodes";
+      for (Finding& each : found)
+        server.discovered ? treat_as_discovered(each) : treat_as_listed(each, setting);
       append_findings(all, found);
     }
     return all;

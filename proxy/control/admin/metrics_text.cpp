@@ -306,6 +306,14 @@ void append_sentinels(Text& text, const FollowReport& follow) {
 void append_shard_facts(Text& text, const ShardsReport& report) {
   text.single("azimuth_shards_slots_served", "Slots whose primary is up, of 16384.",
               report.slots_served);
+  text.family("azimuth_shards_zone_at_risk",
+              "Whether the loss of a zone would stop slots, although the cluster has enough zones "
+              "and shards to survive it. Absent while zones are unknown or slots are down. Labels: "
+              "zone, first_step.");
+  for (const auto& [zone, at_risk] : report.placement.zones_at_risk) {
+    const std::string first_step = at_risk ? report.placement.first_step : "";
+    text.sample(at_risk, {{"zone", zone}, {"first_step", first_step}});
+  }
   text.family("azimuth_shard_slots", "Slots that a shard has. Labels: shard.");
   for (size_t i = 0; i < report.slots.size(); ++i) {
     text.sample(count_slots(report.slots[i]), {{"shard", std::to_string(i)}});

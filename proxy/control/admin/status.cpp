@@ -292,6 +292,16 @@ Json follow_json(const FollowReport& follow) {
           {"sentinels", array_of(follow.sentinels, polled_json)}};
 }
 
+Json placement_json(const PlacementReport& placement) {
+  Json at_risk = Json::array();
+  for (const auto& [zone, is_at_risk] : placement.zones_at_risk) {
+    if (is_at_risk) at_risk.push_back(zone);
+  }
+  return {{"state", placement.state},
+          {"zones_at_risk", at_risk},
+          {"finding", findings_json({placement.finding}).front()}};
+}
+
 Json shards_json(const ShardsReport& report, const std::string& home) {
   Json list = Json::array();
   for (const ShardsReport::Server& each : report.servers) {
@@ -319,6 +329,7 @@ Json shards_json(const ShardsReport& report, const std::string& home) {
           {"near", report.near},
           {"slots_served", report.slots_served},
           {"troubles", report.troubles},
+          {"placement", placement_json(report.placement)},
           {"list", list}};
 }
 

@@ -75,6 +75,8 @@ NodeReport report_in(const Json& status) {
   if (status.contains("follow")) node.follow.emplace();
   if (status.contains("shards"))
     node.shards.emplace().slots.resize(member(member(status, "shards"), "list").size());
+  if (const Json& placement = member(member(status, "shards"), "placement"); placement.is_object())
+    node.shards->placement.finding = finding_in(member(placement, "finding"));
   const Json& cluster = member(status, "cluster");
   if (!cluster.is_object()) return node;
   node.cluster.emplace().voters = texts_of(cluster, "voters");

@@ -197,6 +197,13 @@ std::string peer_table(const Json& peers) {
   return in_columns(rows);
 }
 
+// A risk is among the findings above the table, so its text is not repeated.
+std::string placement_line(const Json& placement) {
+  if (text_of(placement, "state") == PlacementReport::kAtRisk)
+    return "at risk: " + names_of(placement, "zones_at_risk");
+  return text_of(member(placement, "finding"), "text");
+}
+
 TableRows node_rows(const Json& status) {
   const Json &counters = member(status, "counters"), &shards = member(status, "shards");
   const Json &clients = member(counters, "clients"), &latency = member(counters, "latency_us");
@@ -213,6 +220,8 @@ TableRows node_rows(const Json& status) {
                                   text_of(shards, "home")});
     if (const std::string near = shards.value("near", ""); !near.empty())
       rows.push_back({"logins", "at " + near + ", the near primary"});
+    if (shards.contains("placement"))
+      rows.push_back({"zones", placement_line(member(shards, "placement"))});
   } else {
     rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
   }

@@ -110,7 +110,13 @@ void ShardWatch::describe(NodeReport& node) const {
   if (!report.why.empty()) {
     report.why +=
         ". With cluster-require-full-coverage, all shards refuse commands until that ends";
+    const auto poll = [this](const ShardServer& each) { return survey_.outage_poll(each); };
+    node.findings.push_back(shard_down(report.why, outage_advice(map, poll)));
   }
+  // Advice to move primaries or replicas must wait until the outage is over.
+  report.placement = report.why.empty() ? placement_ : report_placement({});
+  if (report.placement.state == PlacementReport::kAtRisk)
+    node.findings.push_back(report.placement.finding);
   node.why = topology_->vacant() ? coded(WhyCode::kNoPrimary, topology_->why)
                                  : coded(WhyCode::kShardDown, report.why);
   node.why.add(coded(WhyCode::kNoConnection, service.why_cut_off));
@@ -201,6 +207,7 @@ void ShardWatch::decide() {
   Topology topology = survey_.topology();
   topology.near_primary = std::move(near);
   if (topology == *topology_) return;
+  if (topology.shards != topology_->shards) placement_ = report_placement(*topology.shards);
   log_shard_change(*topology_, topology);
   publish(std::move(topology));
 }

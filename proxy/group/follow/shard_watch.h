@@ -39,6 +39,7 @@ class ShardWatch final : public Followed {
 
   ShardCounts& counts_;
   ShardSurvey survey_;
+  PlacementReport placement_ = report_placement({});  // of the published map
   std::map<std::string, std::string> troubles_;  // each server's problem, as last logged
   ShardCounts::ByServer counted_;                // the workers' counters at the last round of polls
 

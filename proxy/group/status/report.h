@@ -30,6 +30,7 @@
 #include "health/replication/copy_queue.h"
 #include "health/replication/lease_lack.h"
 #include "health/replication/long_step.h"
+#include "health/shards/placement_report.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/merge/progress.h"
 #include "proxy/peer/link_traffic.h"
@@ -259,6 +260,7 @@ struct ShardsReport {
   std::string near;  // the near primary's endpoint; empty if the home server checks logins
   // The error of each server whose poll failed, by endpoint. The server need not be in `servers`.
   std::map<std::string, std::string> troubles;
+  PlacementReport placement;
 };
 
 // A Redis's memory use, number of keys, evictions, and keyspace hits and misses.
