@@ -117,6 +117,13 @@ Outcome AzimuthProcess::start_node(const KeyList& keys, bool expects_aof,
   return Done{};
 }
 
+std::vector<history::Record> AzimuthProcess::seen_history() {
+  const Program::Running running(program_);
+  NodeReport report;
+  followed_->describe(report);
+  return report.seen ? report.seen->records : std::vector<history::Record>();
+}
+
 void AzimuthProcess::call(const std::function<void()>& task) {
   const Program::Running running(program_);
   Loop& loop = Loop::of(control_.get());

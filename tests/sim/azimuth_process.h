@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "conf/settings.h"
 #include "proxy/base/event_loop.h"
@@ -44,6 +45,8 @@ class AzimuthProcess {
   // Returns this node's Group, or null unless start_node() has succeeded.
   Group* group() { return wiring_ ? &wiring_->group() : nullptr; }
   GroupWiring& wiring() { return *wiring_; }  // only if there is a Group
+  // The changes of primary that this process has seen in a followed group or a Redis Cluster.
+  std::vector<history::Record> seen_history();
   // Runs `task` on the control thread, at once.
   void call(const std::function<void()>& task);
   void keep_control_busy(Time until);

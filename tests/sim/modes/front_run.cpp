@@ -11,6 +11,8 @@ namespace azimuth::sim {
 namespace {
 
 constexpr Time kFrontTroubleFor = seconds_of(8);
+// kCalmAfter outlasts the longest pause of a server, and a poll after it.
+constexpr Time kCalmAfter = seconds_of(15), kOutcomeWithin = seconds_of(10);
 constexpr std::size_t kFrontSessions = 5;
 
 class FrontRun {
@@ -26,7 +28,10 @@ class FrontRun {
       expect_whole();
     }
     expect_service();
+    if (world_.mode != Mode::kSingle && random_.chance(0.3)) expect_record();
+    if (world_.going()) world_.changes.audit();
     RunResult result = result_of(world_);
+    result.claims = world_.changes.claims();
     result.plan = name_of(kModeNames, world_.mode);
     result.elections = world_.epoch_at(0) - 1;
     return result;
@@ -61,6 +66,12 @@ class FrontRun {
     end_ = now() + kFrontTroubleFor;
     draw_obstacles(world_, !stateful_, [this] { return now() < end_; });
     disturb(random_.chance(0.5) ? ms(40) : ms(400));
+    read_histories();
+  }
+
+  void read_histories() {
+    world_.scheduler.after(ms(50), [this] { read_histories(); });
+    for (std::size_t i = 0; i < world_.traffic.proxies; ++i) world_.history_at(i);
   }
 
   void expect_whole() {
@@ -77,6 +88,28 @@ class FrontRun {
     };
     if (!world_.wait_for(kServedWithin, served) && world_.going())
       world_.fail(0, "liveness", "all is well, and a session is not served");
+  }
+
+  // A node that is disturbed may miss a change, or its proof. In calm it must miss neither.
+  void expect_record() {
+    world_.traffic.floods = 0;
+    world_.pass(kCalmAfter);
+    const std::size_t shard = random_.below(world_.shards.size());
+    const std::size_t from = world_.shards[shard].primary(), known = world_.history_at(0).size();
+    const bool is_planned = random_.chance(0.4), is_restart = !is_planned && random_.chance(0.5);
+    const std::size_t to = is_restart ? from : world_.shards[shard].any_replica();
+    is_restart   ? crash_primary(shard)
+    : is_planned ? switch_over(shard, to)
+                 : lose_primary(shard, to);
+    const auto is_shown = [&] {
+      const std::vector<history::Record> records = world_.history_at(0);
+      return records.size() == known + 1 && records.back().from == ChangeJudge::name_of(from) &&
+             records.back().to == ChangeJudge::name_of(to) &&
+             records.back().fate ==
+                 (is_planned ? history::Fate::kNothingLost : history::Fate::kUnknown);
+    };
+    if (!world_.wait_for(kOutcomeWithin, is_shown) && world_.going())
+      world_.fail(0, "history", "all is calm, and the history lacks the last change of primary");
   }
 
   // --- disturbances that go on throughout the run
@@ -117,11 +150,12 @@ class FrontRun {
     const std::size_t shard = random_.below(world_.shards.size());
     if (random_.chance(0.05)) return restart_proxy();
     if (random_.chance(stateful_ ? 0.25 : 0.1)) return reload(world_.shards[shard].primary());
-    if (world_.mode == Mode::kSingle) return restart(shard, world_.shards[0].primary());
+    if (world_.mode == Mode::kSingle) return restart(world_.shards[0].primary());
+    if (random_.chance(0.07)) return crash_primary(shard);
     const std::size_t replica = world_.shards[shard].any_replica();
     switch (random_.below(world_.sharding ? 8 : 5)) {
       case 0:
-        return restart(shard, replica);
+        return restart(replica);
       case 1:
         return lag(shard, a_while());
       case 2:
@@ -141,10 +175,10 @@ class FrontRun {
     world_.start_proxy(proxy);
   }
 
-  void restart(std::size_t shard, std::size_t machine) {
-    world_.server(machine).kill();
+  void restart(std::size_t machine) {
+    world_.kill_redis(machine);
     world_.pass(a_while());
-    world_.shards[shard].rejoin(machine);
+    world_.rejoin(machine);
     world_.watch_redis();
   }
 
@@ -168,21 +202,31 @@ class FrontRun {
     expect_whole();
     const std::size_t old = world_.shards[shard].primary();
     world_.fail_over(shard, replica);
-    world_.shards[shard].rejoin(old);
+    world_.rejoin(old);
   }
 
   void lose_primary(std::size_t shard, std::size_t replica) {
     const std::size_t old = world_.shards[shard].primary();
     const bool lossy = random_.chance(0.5);
     if (lossy) lag(shard, seconds_of(1));
-    world_.server(old).kill();
+    world_.kill_redis(old);
     if (!lossy) world_.pass(a_while());
     if (world_.sharding) world_.sharding->set_failed(old);
     world_.pass(random_.mostly_little(0, ms(300)));
     world_.fail_over(shard, replica);
     world_.pass(a_while());
     if (world_.sharding) world_.sharding->set_failed(std::nullopt);
-    world_.shards[shard].rejoin(old);
+    world_.rejoin(old);
+  }
+
+  // A supervisor restarts the primary before any failover. It returns empty or with an old
+  // snapshot, and its replicas copy that.
+  void crash_primary(std::size_t shard) {
+    const std::size_t primary = world_.shards[shard].primary();
+    world_.kill_redis(primary);
+    world_.pass(random_.mostly_little(ms(5), seconds_of(1)));
+    world_.rejoin(primary);
+    world_.fail_over(shard, primary);
   }
 
   // Promotes `replica` while the old primary goes on accepting writes for a while. Those writes are
@@ -191,7 +235,7 @@ class FrontRun {
     const std::size_t old = world_.shards[0].primary();
     world_.fail_over(0, replica);
     world_.pass(a_while());
-    world_.shards[0].rejoin(old);
+    world_.rejoin(old);
   }
 
   void move_slot(std::size_t to) {

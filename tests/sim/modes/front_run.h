@@ -1,7 +1,7 @@
 // Runs one seed in a FrontWorld, where azimuth proxies Redis servers that it does not manage.
 // Connections are cut and processes are paused throughout the run. Meanwhile the servers go through
 // restarts, failovers and slot migrations, one at a time. At the end, every client must be served
-// again.
+// again, and the nodes' histories are judged.
 #pragma once
 
 #include "tests/sim/run.h"

@@ -31,6 +31,7 @@ FrontWorld::FrontWorld(Mode its_mode, std::uint64_t seed, bool verbose)
   for (const std::vector<std::size_t>& machines : shards_of(mode)) {
     ReplicaSet& shard = shards.emplace_back(*this, machines);
     for (const std::size_t machine : machines) shard.rejoin(machine);
+    changes.on_primary(shards.size() - 1, shard.primary());
   }
   history.on_leader(epoch_, {});
 }
@@ -53,9 +54,9 @@ void FrontWorld::start_proxy(std::size_t machine) {
 
   Proxy& proxy = proxies_[machine];
   proxy.standstill.reset();
-  const NodeClock clock{random.between(1'000, 1'000'000'000), random.between(-10'000, 10'000)};
+  proxy.clock = {random.between(1'000, 1'000'000'000), random.between(-10'000, 10'000)};
   proxy.process =
-      std::make_unique<AzimuthProcess>(*this, machine, clock, proxy.standstill, settings);
+      std::make_unique<AzimuthProcess>(*this, machine, proxy.clock, proxy.standstill, settings);
   proxy.process->start();
   watch_redis();
 }
@@ -69,6 +70,7 @@ void FrontWorld::watch_redis() {
 
 void FrontWorld::fail_over(std::size_t shard, std::size_t to) {
   shards[shard].promote(to);
+  changes.on_primary(shard, to);
   const DataSet& data = server(to).redis()->data();
   promoted_in_[to] = ++epoch_;
   if (!sharding) return history.on_leader(epoch_, data);
@@ -76,6 +78,24 @@ void FrontWorld::fail_over(std::size_t shard, std::size_t to) {
   for (std::size_t key = 0; key < kKeys; ++key) {
     if (sharding->shard_of(key) == shard) history.forgive_loss(key, data.values[key]);
   }
+}
+
+void FrontWorld::kill_redis(std::size_t machine) {
+  changes.on_end(machine);
+  server(machine).kill();
+}
+
+void FrontWorld::rejoin(std::size_t machine) {
+  changes.on_end(machine);
+  shard_with(machine).rejoin(machine);
+}
+
+std::vector<history::Record> FrontWorld::history_at(std::size_t proxy) {
+  const Proxy& at = proxies_[proxy];
+  if (!at.process || mode == Mode::kSingle) return {};
+  std::vector<history::Record> records = at.process->seen_history();
+  changes.on_shown(proxy, at.clock, records);
+  return records;
 }
 
 bool FrontWorld::whole() const {
@@ -100,6 +120,7 @@ std::string FrontWorld::name_of(std::size_t machine) const {
 }
 
 void FrontWorld::on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) {
+  changes.on_executed(machine, id);
   history.on_executed(machine, id, sharding ? 1 : promoted_in_[machine], before);
 }
 

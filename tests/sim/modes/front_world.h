@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "tests/sim/azimuth_process.h"
+#include "tests/sim/modes/change_judge.h"
 #include "tests/sim/modes/mode.h"
 #include "tests/sim/modes/replica_set.h"
 #include "tests/sim/modes/sharding.h"
@@ -25,6 +26,7 @@ class FrontWorld final : public Simulation {
   const Mode mode;
   std::deque<ReplicaSet> shards;  // has a single element unless the mode is kShards
   std::optional<Sharding> sharding;
+  ChangeJudge changes{*this};
   Traffic traffic;
   std::deque<Session> sessions;
   std::deque<StatefulSession> stateful_sessions;
@@ -35,9 +37,14 @@ class FrontWorld final : public Simulation {
   // In the mode kSingle, tells each running azimuth the current run_id of Redis.
   void watch_redis();
   // Promotes the replica `to`, and tells the checkers. The old primary's unreplicated writes are
-  // lost.
+  // lost. `to` may also be the primary itself, which has restarted without some of its writes.
   void fail_over(std::size_t shard, std::size_t to);
+  void kill_redis(std::size_t machine);
+  // Does ReplicaSet::rejoin(), and tells the checkers.
+  void rejoin(std::size_t machine);
   bool whole() const;
+  // Returns the history that this azimuth shows now, after handing it to the judge.
+  std::vector<history::Record> history_at(std::size_t proxy);
 
   std::string name_of(std::size_t machine) const override;
   WriteId new_write() override { return ++writes_; }
@@ -55,6 +62,7 @@ class FrontWorld final : public Simulation {
   struct Proxy {
     explicit Proxy(Scheduler& scheduler) : standstill(scheduler) {}
     Standstill standstill;
+    NodeClock clock;
     std::unique_ptr<AzimuthProcess> process;
   };
 
