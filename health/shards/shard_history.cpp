@@ -40,6 +40,11 @@ std::vector<std::string> ShardHistory::wanted(Instant now) const {
   return ids;
 }
 
+bool ShardHistory::awaits_a_primary() const {
+  return std::ranges::any_of(shards_, &history::PrimaryObserver::awaits_primary,
+                             &Watched::observer);
+}
+
 // Returns the entry that `shard` continues, or a new one.
 ShardHistory::Watched& ShardHistory::watched_for(const Shard& shard) {
   const std::string& id = shard.primary.id;

@@ -26,6 +26,8 @@ class ShardHistory {
               history::SeenRecords& records);
   // Returns the node ids of the servers whose INFO is needed within a second.
   std::vector<std::string> wanted(Instant now) const;
+  // Whether the map has a new primary that has not been seen to lead.
+  bool awaits_a_primary() const;
 
  private:
   struct Watched {

@@ -67,6 +67,10 @@ class ShardSurvey {
   // Returns the primaries that own slots, answer, and have not newly joined. The oldest
   // configuration epoch comes first.
   std::vector<ShardServer> settled_primaries(Instant now) const;
+  // Returns the node id with which `asked` has answered its last poll, or "" if that has failed.
+  std::string id_at(const Endpoint& asked) const {
+    return find(asked) != nullptr && find(asked)->well ? find(asked)->own_id : "";
+  }
   std::size_t server_count() const { return servers_.size(); }
 
  private:

@@ -10,6 +10,7 @@
 
 #include "conf/settings.h"
 #include "proxy/base/event_loop.h"
+#include "proxy/group/follow/seen_history.h"
 #include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
 #include "router/topology.h"
@@ -70,6 +71,7 @@ class Followed {
   uv_loop_t* loop_;
   std::shared_ptr<const Topology> topology_;
   UsageByServer usage_;
+  SeenHistory history_;
   TlsContexts tls_;
   Timer timer_;
 

@@ -195,11 +195,14 @@ PolledServer::Hooks Following::server_hooks() {
     const Follower::Info info{address_text(from.address(), false), round.replies.front(),
                               round.thorough, from.can_log_out()};
     follower_.on_info(from.endpoint(), info, now());
+    observer_.on_poll(to_string(from.endpoint()),
+                      {info.reply, round.thorough, now() - round.took, now()});
     if (round.thorough) note_usage(from.endpoint(), round.replies.front());
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
     follower_.on_trouble(from.endpoint(), contact, why);
+    observer_.on_failed_poll(to_string(from.endpoint()), server_access_.timeout, now());
     decide_soon();
   };
   return hooks;
@@ -229,10 +232,23 @@ void Following::decide() {
   Topology topology = follower_.topology();
   lease_.quorum.set(topology.epoch, follower_.quorum_replicas(), {});
   lease_.safe.set(follower_.safe());
+  keep_history();
   log_troubles();
   if (topology == *topology_) return;
   log_follow_change(*topology_, topology);
   publish(std::move(topology));
+}
+
+void Following::keep_history() {
+  history::PrimaryObserver::Roster roster;
+  for (const FollowedServer& each : follower_.servers()) {
+    const std::string address = to_string(each.address);
+    roster.servers.push_back({address, address, each.divergence.found()});
+    if (&each == follower_.primary()) roster.primary = address;
+  }
+  observer_.set_roster(roster, now());
+  observer_.decide(now(), SeenHistory::unix_ms(), history_.records());
+  history_.log_ended();
 }
 
 // Logs each problem of a server or a Sentinel when the problem first appears.
@@ -265,6 +281,7 @@ void Following::log_troubles() {
 void Following::describe(NodeReport& node) const {
   const Topology& topology = *topology_;
   node.usage = usage_;
+  history_.describe(node);
   node.role = NodeRole::kFollower;
   node.why = coded(WhyCode::kNoPrimary, topology.why);
   if (const Member* const primary = topology.primary_member()) node.primary = primary->id;

@@ -11,6 +11,7 @@
 
 #include "conf/settings.h"
 #include "health/following/follower.h"
+#include "health/history/primary_observer.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/follow/followed.h"
 #include "proxy/group/redis/polled_server.h"
@@ -47,11 +48,13 @@ class Following final : public Followed {
   PolledServer::Hooks server_hooks();
   PolledServer::Hooks sentinel_hooks();
   void decide() override;
+  void keep_history();
   void log_troubles();
 
   Lease& lease_;
   const std::string name_;  // the master name in the Sentinels' configuration
   Follower follower_;
+  history::PrimaryObserver observer_;
   std::set<std::pair<std::string, std::string>> troubles_;  // logged problems: (address, reason)
   std::uint32_t hold_timeout_ms_ = 0;
   bool hold_suits_sentinels_ = false;

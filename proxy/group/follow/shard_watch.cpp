@@ -83,6 +83,7 @@ void ShardWatch::close() {
 void ShardWatch::describe(NodeReport& node) const {
   node.role = NodeRole::kFollower;
   node.usage = usage_;
+  history_.describe(node);
   const ShardMap unread;
   const ShardMap& map = topology_->shards ? *topology_->shards : unread;
   ShardCounts::ByServer counts = counts_.all();
@@ -141,6 +142,7 @@ void ShardWatch::on_timer() {
                                 milliseconds(static_cast<std::int64_t>(survey_.server_count())));
   const Duration waited = now() - round_at_;
   const bool round = waited >= kShardRoundEvery || (waited >= gap && doubted_.exchange(false));
+  if (round && now() >= history_due_) ask_for_history();
   for (PolledServer& each : polls_) {
     round || !each.idle() ? each.poll() : each.resolve();
   }
@@ -149,6 +151,16 @@ void ShardWatch::on_timer() {
   round_at_ = now();
   read_counts();
   decide_soon();
+}
+
+// Around a change of primary, the history needs the INFO of that shard's servers.
+void ShardWatch::ask_for_history() {
+  history_due_ = now() + kShardRoundEvery;
+  const std::vector<std::string> ids = observers_.wanted(now());
+  for (const std::string& id : ids) survey_.suspect(id);
+  for (PolledServer& each : polls_) {
+    if (is_in(survey_.id_at(each.endpoint()), ids)) each.look_closer();
+  }
 }
 
 // Reports a server as suspect if the workers have lost a connection to it. The server may be down,
@@ -182,10 +194,14 @@ PolledServer::Hooks ShardWatch::hooks() {
     const std::span replies(round.replies.data(), round.replies.size() - (round.thorough ? 1 : 0));
     survey_.on_replies(from.endpoint(), address_text(from.address(), false), replies, now());
     if (round.thorough) survey_.on_info(from.endpoint(), round.replies.back(), now());
+    const std::string_view info = round.thorough ? round.replies.back() : std::string_view();
+    observers_.on_poll(survey_.id_at(from.endpoint()),
+                       {info, round.thorough, now() - round.took, now()});
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
     if (contact != Contact::kRefuses && from.has_untried_address()) return;
+    observers_.on_failed_poll(from.endpoint(), access_.timeout, now());
     const bool reached = contact == Contact::kRefuses;
     survey_.on_trouble(from.endpoint(), reached ? address_text(from.address(), false) : "", why,
                        now(), !reached && !(contact == Contact::kDown && from.was_refused()));
@@ -206,7 +222,13 @@ void ShardWatch::decide() {
   }
   Topology topology = survey_.topology();
   topology.near_primary = std::move(near);
+  observers_.decide(topology.shards, now(), SeenHistory::unix_ms(), history_.records());
+  history_.log_ended();
   if (topology == *topology_) return;
+  if (topology.shards != topology_->shards && observers_.awaits_a_primary()) {
+    history_due_ = now();
+    doubt();
+  }
   if (topology.shards != topology_->shards) placement_ = report_placement(*topology.shards);
   log_shard_change(*topology_, topology);
   publish(std::move(topology));

@@ -7,6 +7,7 @@
 #include <map>
 #include <string>
 
+#include "health/shards/shard_history.h"
 #include "health/shards/shard_survey.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/group/follow/followed.h"
@@ -32,6 +33,7 @@ class ShardWatch final : public Followed {
 
  private:
   void on_timer() override;
+  void ask_for_history();
   void read_counts();
   void match_polls();
   PolledServer::Hooks hooks();
@@ -39,6 +41,8 @@ class ShardWatch final : public Followed {
 
   ShardCounts& counts_;
   ShardSurvey survey_;
+  ShardHistory observers_;
+  Instant history_due_;  // when the observers may next ask for polls
   PlacementReport placement_ = report_placement({});  // of the published map
   std::map<std::string, std::string> troubles_;  // each server's problem, as last logged
   ShardCounts::ByServer counted_;                // the workers' counters at the last round of polls

@@ -122,7 +122,7 @@ void PolledServer::fail(Contact contact, const std::string& why, bool like_tls_p
 // --- rounds ------------------------------------------------------------------------------------
 
 void PolledServer::ask() {
-  round_ = {{}, now() >= thorough_at_, now()};
+  round_ = {{}, now() >= thorough_at_};
   const std::vector<std::string> requests = hooks_.questions(endpoint_, round_.thorough);
   client_.send_bytes(joined(requests, ""));
   asked_ = requests.size();

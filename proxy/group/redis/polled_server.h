@@ -41,7 +41,6 @@ class PolledServer {
   struct Round {
     std::vector<std::string> replies;
     bool thorough = false;
-    Instant asked_at = {};
     Duration took = {};  // from the first request to the last reply
   };
   struct Hooks {
