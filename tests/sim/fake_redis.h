@@ -223,6 +223,7 @@ class FakeRedis {
   std::int64_t second_offset_ = -1;
   std::uint64_t offset_ = 0;  // a master's end of stream; what a replica has applied
   DataSet data_;
+  const Time started_at_ = scheduler_.now();
   Time loaded_at_ = 0;
 
   std::size_t stream_database_ = 0;

@@ -115,7 +115,9 @@ std::string FakeRedis::info(const std::string& section) const {
   if (all || section == "server") {
     text +=
         "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\ntcp_port:6379\r\nrun_id:" +
-        run_id_ + "\r\nuptime_in_seconds:5\r\n" + host_.process_info();
+        run_id_ + "\r\nuptime_in_seconds:" +
+        std::to_string(scheduler_.now() / seconds_of(1) - started_at_ / seconds_of(1)) + "\r\n" +
+        host_.process_info();
   }
   if (all || section == "memory") {
     text += "# Memory\r\nnumber_of_functions:";
