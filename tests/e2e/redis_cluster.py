@@ -148,8 +148,8 @@ class RedisCluster:
     def __init__(self, *options, shards=3, replicas=0, password=None, host="127.0.0.1"):
         """`options` are command-line options for every server. `password` is the password of the default user."""
         self.options, self.password = options, password
-        self.shards = [Shard([ClusterNode(options, password, host) for _ in range(1 + replicas)])
-                       for _ in range(shards)]
+        self.shards = [Shard([self.new_node(shard, copy, host) for copy in range(1 + replicas)])
+                       for shard in range(shards)]
         self.azimuth_identity = self.nodes[0].identity
         self.owners = [slot * shards // SLOTS for slot in range(SLOTS)]
         for epoch, node in enumerate(self.nodes, 1):
@@ -165,6 +165,10 @@ class RedisCluster:
             # This write raises the replication offset above 0. Until then, CLUSTER SLOTS omits the replicas.
             shard.primary.do("FLUSHALL")
         self.wait_whole()
+
+    def new_node(self, shard, copy, host):
+        """Starts one server of the shard with the index `shard`. Copy 0 becomes its primary."""
+        return ClusterNode(self.options, self.password, host)
 
     @classmethod
     def of(cls, stage, *options, **named):
