@@ -1,7 +1,7 @@
 """Reads the commands in the manual, and types them on simulated machines.
 
-In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. The lines below it are its output:
-`...` stands for any text within a line, and a line of only `...` for any lines.
+In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. `x1,y1$ command` runs on both.
+The lines below it are its output: `...` stands for any text within a line, and a line of only `...` for any lines.
 """
 import contextlib
 import dataclasses
@@ -10,14 +10,15 @@ import pathlib
 import re
 import sys
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
 from harness import Late, Stage, wait_until  # noqa: E402
-from machines import ORDINARY_USER, Machines, Program  # noqa: E402
+from machines import ORDINARY_USER, Machine, Machines, Program  # noqa: E402
 
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "examples/manual"
+PASSWORD = "s3cret"
 PATIENCE_SECONDS = 60
 # Matches the commands that change nothing in the cluster. They are safe to repeat until their output
 # matches the manual.
@@ -25,6 +26,8 @@ ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup|history)\b|.*red
 # Maps each placeholder in the manual's commands to a pattern that finds its value in an earlier command's output.
 PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n",
                 "AOF-FILE": r"(?m)^(\S+\.aof):\d+:", "OFFSET": r"\.aof:(\d+):"}
+# The last number in the address of each machine of sharding.md.
+HOSTS = {f"{zone}{shard}": 10 * tens + shard for tens, zone in enumerate("xyz", 1) for shard in (1, 2, 3)}
 SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
 # A wrapper that adds --no-raw when the output goes to a file, as it does in this test. The manual shows the format that
 # redis-cli uses in a terminal.
@@ -58,8 +61,9 @@ def steps_in(text: str) -> list[Step]:
     steps: list[Step] = []
     for _, block in re.findall(r"(?ms)^( *)```console\n(.*?)^\1```$", text):
         for line in textwrap.dedent(block).replace("\\\n", "").splitlines():
-            if prompt := re.fullmatch(r"([a-e]?)\$ (.*)", line):
-                steps.append(Step(prompt[1] or "a", prompt[2], []))
+            if prompt := re.fullmatch(r"([a-e]?|(?:[x-z]\d,?)+)\$ (.*)", line):
+                output: list[str] = []  # The steps of one prompt share this list.
+                steps += [Step(machine or "a", prompt[2], output) for machine in prompt[1].split(",")]
             else:
                 steps[-1].output.append(line.rstrip())
     return steps
@@ -81,14 +85,23 @@ def blocks(page: str, heading: str, language: str) -> list[str]:
     return [textwrap.dedent(each) for each in re.findall(rf"(?ms)^ *```{language}\n(.*?)^ *```$", section)]
 
 
+def start_redis(machine: Machine, lines: str = "") -> None:
+    """Starts the Redis that an operator has before moving to azimuth. Its redis.conf holds a password and `lines`."""
+    (machine.root / "etc/redis").mkdir()
+    (machine.root / "etc/redis/redis.conf").write_text(
+        f"requirepass {PASSWORD}\ndir /var/lib\nrepl-diskless-sync-delay 0\n{lines}")
+    (machine.root / "run/home/password").write_text(PASSWORD + "\n")
+    machine.start("redis-server", "/etc/redis/redis.conf").says("Ready to accept")
+
+
 class Reader:
     """Simulates a reader who types the manual's commands, as an ordinary user with one shell on each machine.
 
     Only the main thread may use a Reader.
     """
 
-    def __init__(self, machines: Machines, names: str) -> None:
-        self.machines = {name: machines.add(name) for name in names}
+    def __init__(self, machines: Machines, names: Sequence[str]) -> None:
+        self.machines = {name: machines.add(name, host=HOSTS.get(name)) for name in names}
         self.exported: dict[str, dict[str, str]] = {name: {} for name in names}
         self.values: dict[str, str] = {}
         self.dev: Program | None = None
@@ -145,7 +158,7 @@ class Reader:
 
 
 @contextlib.contextmanager
-def reader_at(stage: Stage, names: str) -> Iterator[Reader]:
-    """Yields a Reader with one simulated machine for each letter of `names`. Their addresses start at 10.0.0.1."""
+def reader_at(stage: Stage, names: Sequence[str]) -> Iterator[Reader]:
+    """Yields a Reader with one simulated machine for each of `names`. Addresses come from HOSTS, or count from 1."""
     with Machines(stage) as machines:
         yield Reader(machines, names)

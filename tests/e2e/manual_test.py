@@ -5,7 +5,6 @@ import re
 import shutil
 import subprocess
 import sys
-import textwrap
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
@@ -14,10 +13,9 @@ import netns  # noqa: E402
 import pki  # noqa: E402
 from harness import Stage, directory, only_azimuth, server_has, wait_until  # noqa: E402
 from machines import ORDINARY_USER, Machine  # noqa: E402
-from manual_reader import (ALL_IN_SYNC, MANUAL, PATIENCE_SECONDS, Reader, Step, reader_at, steps_in,  # noqa: E402
-                           steps_of)
+from manual_reader import (ALL_IN_SYNC, MANUAL, PASSWORD, PATIENCE_SECONDS, Reader, Step, reader_at,  # noqa: E402
+                           start_redis, steps_in, steps_of)
 
-PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
 PRODUCTION_OPTIONS = re.compile(r" +--(?:(?:tls-cert|tls-key|tls --cacert|sentinel|admin|maxmemory) \S+"
                                 r"|prepare-host|sentinel-auth|daily-backups)")
@@ -28,15 +26,6 @@ def follow_plainly(reader: Reader, heading: str) -> None:
     for step in steps_of("machines.md", heading):
         command, *output = (PRODUCTION_OPTIONS.sub("", line) for line in (step.command, *step.output))
         reader.take(Step(step.machine, command, output))
-
-
-def start_redis(machine: Machine, lines: str = "") -> None:
-    """Starts the Redis that an operator has before moving to azimuth. Its redis.conf holds a password and `lines`."""
-    (machine.root / "etc/redis").mkdir()
-    (machine.root / "etc/redis/redis.conf").write_text(
-        f"requirepass {PASSWORD}\ndir /var/lib\nrepl-diskless-sync-delay 0\n{lines}")
-    (machine.root / "run/home/password").write_text(PASSWORD + "\n")
-    machine.start("redis-server", "/etc/redis/redis.conf").says("Ready to accept")
 
 
 def search_module() -> str:
@@ -259,43 +248,6 @@ def a_redis_moves_in_from_another_machine(stage: Stage) -> None:
         reader.follow("moving.md", "From another machine")
         source.power_off()
         holds_greeting(reader.machines["a"], 6380)
-
-
-@only_azimuth
-def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
-    def put(machine: Machine, name: str, content: bytes) -> None:
-        path = machine.root / "run/home" / name
-        path.write_bytes(content)
-        path.chmod(0o600)
-        os.chown(path, ORDINARY_USER, ORDINARY_USER)
-
-    keys = [f"bill:{number}" for number in range(1000)]
-    library = "#!lua name=app\nredis.register_function('read', function(keys) return redis.call('GET', keys[1]) end)"
-    settings = re.findall(r"(?s)```text\n( *cluster-enabled.*?)```", (MANUAL / "leaving.md").read_text())[0]
-    with reader_at(stage, "abcde") as reader:
-        a, _, _, d, e = reader.machines.values()
-        start_redis(a)
-        with a.client(6379, PASSWORD) as client:
-            client.pipeline(["SET", "greeting", "hello"], ["FUNCTION", "LOAD", library],
-                            ["ACL", "SETUSER", "billing", "on", ">pw", "~bill:*", "+@all"],
-                            *(["SET", key, key, "EX", 9999] for key in keys))
-        for step in steps_of("moving.md", "From one Redis")[:3]:
-            reader.take(step)
-        reader.follow("leaving.md", "Prepare")
-        for machine in (d, e):
-            put(machine, "redis.conf", textwrap.dedent(settings).encode())
-            for name in ("password", "users.acl"):
-                put(machine, name, (a.root / "run/home" / name).read_bytes())
-        reader.follow("leaving.md", "Move the data")
-        put(d, "dump.rdb", (a.root / "run/home/dump.rdb").read_bytes())
-        reader.follow("leaving.md", "Serve it")
-        with d.client() as application:
-            assert application.cmd("AUTH", "billing", "pw") == "OK"
-            reader.follow("leaving.md", "Add shards")
-            assert application.pipeline(*(["FCALL", "read", 1, key] for key in keys)) == [key.encode() for key in keys]
-            assert min(application.pipeline(*(["TTL", key] for key in keys))) > 0
-            assert application.cmd("GET", "greeting").startswith("NOPERM")
-        assert e.ask("DBSIZE", port=6379, password=PASSWORD) > 0
 
 
 if __name__ == "__main__":

@@ -215,8 +215,10 @@ class Machines:
         self.hub = netns.new_hub()
         self.all: list[Machine] = []
 
-    def add(self, name: str, systemd: bool = True) -> Machine:
-        self.all.append(Machine(self.binary, netns.Place(self.hub, len(self.all)), name, systemd))
+    def add(self, name: str, systemd: bool = True, host: int | None = None) -> Machine:
+        """`host` is the last number of the machine's address. By default, the machines count from 1."""
+        place = netns.Place(self.hub, host - 1 if host else len(self.all))
+        self.all.append(Machine(self.binary, place, name, systemd))
         return self.all[-1]
 
     def __enter__(self) -> "Machines":
