@@ -182,6 +182,15 @@ groups:
           summary: "Some slots of {{ $labels.job }} have no primary"
           description: "By Redis's default the whole cluster refuses commands. The status names the slots."
 
+      # A rolling restart passes through this state. A cluster with too few zones or shards never has it.
+      - alert: AzimuthZoneAtRisk
+        expr: max by (job, zone, first_step) (azimuth_shards_zone_at_risk) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} would not survive the loss of zone {{ $labels.zone }}"
+          description: "First, {{ $labels.first_step }}. `azimuth status` names the shards and all steps."
+
       - alert: AzimuthShardWithoutReplica
         expr: max by (job, shard) (sum by (job, instance, shard) (azimuth_shard_server_up)) < 2
         for: 10m

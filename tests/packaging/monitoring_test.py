@@ -84,6 +84,8 @@ LONG_HISTORIES = [
     ({DIFFERENCES % "weaker_port": "1x420"}, ["PortIsWeaker"]),
     ({DIFFERENCES % "awaits_restart": "1x420"}, ["NodesDiffer"]),
     ({DIFFERENCES % "weaker_port": "1x50 0x369", DIFFERENCES % "releases_differ": "1x300 0x119"}, []),
+    ({'azimuth_shards_zone_at_risk{zone="a",first_step="run",': "1x420"}, ["ZoneAtRisk"]),
+    ({'azimuth_shards_zone_at_risk{zone="a",first_step="run",': "1x20 0x399"}, []),
 ]
 
 
@@ -154,7 +156,8 @@ def every_query_finds_real_metrics(stage):
         use_certificates(cluster)
         for node in cluster.nodes:
             node.start()
-        prometheus = Prometheus([*cluster.nodes, Sharded(stage, RedisCluster.of(stage, shards=1)).front])
+        shards = RedisCluster.of(stage, shards=1)
+        prometheus = Prometheus([*cluster.nodes, Sharded(stage, shards, near=shards.nodes).front])
         cluster.wait_whole()
         run(stage.binary, "backup", f"{harness.directory()}/backup.rdb", "--config", cluster.nodes[0].file)
 
