@@ -61,19 +61,19 @@ constexpr uint64_t kPollPauseNsMax = 100 * kNsPerMs;
 
 // --- what is known -----------------------------------------------------------------------------
 
-size_t ShardReplicaProgress::count(uint64_t moment_ns) const {
-  return static_cast<size_t>(std::ranges::count_if(primary_.replicas, [&](const Server* each) {
+ReplicaCounts ShardReplicaProgress::counts(uint64_t moment_ns) const {
+  ReplicaCounts counts{.connected = latest_.replicas, .unmarked = primary_.replicas.size()};
+  for (const Server* each : primary_.replicas) {
     const ShardConnection* const connection = account_.shared(*each, Via::kReplica);
-    return connection != nullptr && connection->replica->primary == &primary_ &&
-           connection->replica->proof.proved_ns() >= moment_ns;
-  }));
-}
-
-// The number of replicas required is capped at the number in the slot map, because the primary's
-// own count may include a tool such as redis-cli --replica.
-bool ShardReplicaProgress::all_have(uint64_t moment_ns) const {
-  const size_t connected = std::min(latest_.replicas, primary_.replicas.size());
-  return count(moment_ns) >= std::max<size_t>(connected, 1);
+    if (connection == nullptr || connection->replica->primary != &primary_) continue;
+    const Proof& proof = connection->replica->proof;
+    if (proof.proved_ns() >= moment_ns) {
+      ++counts.having;
+    } else if (proof.unfed_ns() >= moment_ns) {
+      ++counts.unfed;
+    }
+  }
+  return counts;
 }
 
 bool ShardReplicaProgress::denied() const { return shards_.worker().now_ms() < denied_until_ms_; }
@@ -196,6 +196,7 @@ void ShardReplicaProgress::compare_rights(ShardConnection& connection) {
 
 void ShardReplicaProgress::ask_replica(ShardConnection& connection) {
   connection.replica->asking = true;
+  connection.replica->proof.on_ask(latest_);
   const bool as_user = !account_.lacks_info;
   if (!connection.replica->readable) {
     const auto on_reply = [this, &connection, as_user](std::string_view reply) {
@@ -246,7 +247,8 @@ void ShardReplicaProgress::on_replica(ShardConnection& connection, std::string_v
   if (refused) note_denied(account_, kInfoAdvice);
   if (connection.replica->readable) connection.replica->denied = refused;
   const uint64_t patience_ns = worker.settings().reads.wait_ms * kNsPerMs;
-  if (!connection.replica->proof.take(info, latest_, monotonic_ns(), patience_ns)) return;
+  const uint64_t back_ns = connection.server().back_ms * kNsPerMs;
+  if (!connection.replica->proof.take(info, latest_, monotonic_ns(), patience_ns, back_ns)) return;
   tell_waiting();
   tend();
 }
@@ -474,12 +476,16 @@ std::optional<PrimaryOffset> PrimaryOffset::of(std::string_view info, uint64_t a
                                                uint64_t answered_ns) {
   const std::optional<uint64_t> offset = written_offset(info);
   if (!offset) return std::nullopt;
-  return PrimaryOffset{asked_ns, answered_ns, std::string(info_value(info, "master_replid")),
-                       *offset, acknowledged_offsets(info).size()};
+  return PrimaryOffset{asked_ns,
+                       answered_ns,
+                       std::string(info_value(info, "master_replid")),
+                       *offset,
+                       acknowledged_offsets(info).size(),
+                       lists_silent_replica(info)};
 }
 
 bool Proof::take(std::string_view info, const PrimaryOffset& latest, uint64_t now_ns,
-                 uint64_t patience_ns) {
+                 uint64_t patience_ns, uint64_t back_ns) {
   const std::optional<uint64_t> applied =
       defective(Defect::kReplicaAsCurrent) ? latest.offset : applied_offset(info, latest.replid);
   if (goal_.asked_ns <= proved_ns_ || goal_.replid != latest.replid || applied >= latest.offset) {
@@ -489,8 +495,10 @@ bool Proof::take(std::string_view info, const PrimaryOffset& latest, uint64_t no
   if (advanced) proved_ns_ = goal_.asked_ns;
   const uint64_t behind_ns = now_ns - goal_.answered_ns;
   prompt_ = behind_ns <= patience_ns && (advanced || prompt_);
-  due_ns_ = advanced ? 0 : now_ns + std::min(behind_ns / 4, kPollPauseNsMax);
-  return advanced;
+  const bool unfed = is_unfed(info, latest.lists_silent, (now_ns - back_ns) / kNsPerMs);
+  unfed_ns_ = unfed ? asked_for_ns_ : 0;
+  due_ns_ = advanced || unfed ? 0 : now_ns + std::min(behind_ns / 4, kPollPauseNsMax);
+  return advanced || unfed;
 }
 
 bool shows_a_key(std::string_view reply) {

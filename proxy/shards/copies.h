@@ -10,6 +10,7 @@
 // An "account" holds the connections of one login.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -20,6 +21,7 @@
 
 #include "proxy/base/event_loop.h"
 #include "proxy/redis/entry.h"
+#include "proxy/shards/awaited_replicas.h"
 #include "proxy/shards/call.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/servers.h"
@@ -44,7 +46,8 @@ struct PrimaryOffset {
   uint64_t answered_ns = 0;
   std::string replid;
   uint64_t offset = 0;
-  size_t replicas = 0;  // The number of online replicas.
+  size_t replicas = 0;        // The number of online replicas.
+  bool lists_silent = false;  // One of them has stopped acknowledging.
 };
 
 // A replica's progress as seen on one connection. A new connection needs a new Proof, because it
@@ -57,21 +60,29 @@ class Proof {
   // Whether the replica last reached the primary's offset within `patience_ns` (see take()). If so,
   // it is worthwhile for a read to wait for the replica.
   bool prompt() const { return prompt_; }
+  // Returns the latest time T after which the replica was found unfed (awaited_replicas.h), or 0 if
+  // its last answer did not show that.
+  uint64_t unfed_ns() const { return unfed_ns_; }
   // Whether to poll the replica now. The longer the replica has been behind, the longer the pause
   // between polls.
   bool is_due(const PrimaryOffset& latest, uint64_t now_ns) const {
-    return proved_ns_ < latest.asked_ns && now_ns >= due_ns_;
+    return std::max(proved_ns_, unfed_ns_) < latest.asked_ns && now_ns >= due_ns_;
   }
-  // Updates the proof from `info`, the replica's reply to INFO replication. Returns whether
-  // proved_ns() has advanced.
+  // Call when the replica is polled.
+  void on_ask(const PrimaryOffset& latest) { asked_for_ns_ = latest.asked_ns; }
+  // Updates the proof from `info`, the replica's reply to INFO replication. `back_ns` is
+  // Server::back_ms in nanoseconds. Returns true if proved_ns() has advanced, or the replica is
+  // unfed.
   bool take(std::string_view info, const PrimaryOffset& latest, uint64_t now_ns,
-            uint64_t patience_ns);
+            uint64_t patience_ns, uint64_t back_ns = 0);
 
  private:
   // An earlier offset of the primary that the replica has yet to reach. Under constant writes, a
   // lagging replica would never reach the latest offset.
   PrimaryOffset goal_;
   uint64_t proved_ns_ = 0;
+  uint64_t asked_for_ns_ = 0;  // When the primary was last asked before the latest poll.
+  uint64_t unfed_ns_ = 0;
   uint64_t due_ns_ = 0;
   bool prompt_ = false;
 };
@@ -95,9 +106,9 @@ class ShardReplicaProgress {
   // --- what is known
   const PrimaryOffset& latest() const { return latest_; }
   // Counts the replicas that have everything that the primary had at `moment_ns`.
-  size_t count(uint64_t moment_ns) const;
-  // Whether all connected replicas have the primary's data of `moment_ns`. False without replicas.
-  bool all_have(uint64_t moment_ns) const;
+  size_t count(uint64_t moment_ns) const { return counts(moment_ns).having; }
+  // Whether all awaited replicas have the primary's data of `moment_ns`. False without replicas.
+  bool all_have(uint64_t moment_ns) const { return has_enough_copies(counts(moment_ns)); }
   // Whether INFO was recently refused to both the client's user and azimuth's own login. The state
   // expires after a while, so that INFO is retried.
   bool denied() const;
@@ -118,6 +129,7 @@ class ShardReplicaProgress {
  private:
   friend class ReplicaProgressInUse;
 
+  ReplicaCounts counts(uint64_t moment_ns) const;
   void tend();
   Account& asker();
   std::shared_ptr<ShardReplicaProgress> shared();

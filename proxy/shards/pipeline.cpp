@@ -137,9 +137,13 @@ void Pipeline::send(Call& call) {
   if (call.several_keys) fences_.fence(call);
   fences_.enter(call);
   append(call);
-  if (!client_.behind_loss || !has_effect(call)) [[likely]]
+  if (client_.behind_loss && has_effect(call)) [[unlikely]] {
+    retries_.on_behind_loss(call);
+  } else if (shards_.new_primaries().holds(call, shards_.servers().owner(call.slot))) [[unlikely]] {
+    retries_.defer(call);
+  } else {
     return launch(call);
-  retries_.on_behind_loss(call);
+  }
   mark_dirty();
 }
 

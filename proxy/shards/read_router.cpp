@@ -69,6 +69,9 @@ ReadRouter::Verdict ReadRouter::judge(ClientContext& context, uint16_t slot) {
   const Session& session = context.client.session;
   // An `eventual` read accepts any lag, so it triggers no check of the replica's progress.
   if (session.consistency == Consistency::kEventual) return {connection, Reason::kReadRegion};
+  // Other nodes acknowledge `quorum` writes without waiting for an unfed replica.
+  if (session.durability == Durability::kQuorum && replica.proof.unfed_ns() != 0)
+    return {connection};
   const uint64_t now_ns = worker.now_ms() * kNsPerMs;
   const uint64_t proved_ns = replica.proof.proved_ns();
   const bool bounded = session.consistency == Consistency::kBoundedStaleness;

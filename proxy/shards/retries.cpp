@@ -128,8 +128,8 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
     return calls_.set_reply(call, kSlotsDifferReply);
   }
   const Transient transient = transient_of(error, queue_error.empty() && is_script(*call.row));
-  // -NOREPLICAS is not retried. A failover would not cure it, and later reads would overtake the
-  // refused write.
+  // -NOREPLICAS is not retried, because later reads would overtake the refused write. After a
+  // failover, NewPrimaries prevents the error instead.
   const bool waits = transient != Transient::kNone && transient != Transient::kNoReplicas;
   if (names_server ? redirect.slot != call.slot : !waits) {
     shards_.worker().metrics().count_error(ErrorKind::kRedis);
@@ -363,7 +363,12 @@ void Retries::resend() {
       on_behind_loss(*call);
       continue;
     }
-    const Server* const to = call->asking ? call->server : shards_.servers().owner(call->slot);
+    Server* const to = call->asking ? call->server : shards_.servers().owner(call->slot);
+    if (shards_.new_primaries().holds(*call, to)) {
+      destinations[call->slot] = nullptr;
+      pipeline_.mark_dirty();  // No reply will cause the next try.
+      continue;
+    }
     const auto [entry, first] = destinations.try_emplace(call->slot, to);
     const bool leaves = first || (to != nullptr && entry->second == to);
     if (std::exchange(call->probing, false) || !leaves) entry->second = nullptr;

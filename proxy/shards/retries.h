@@ -38,8 +38,8 @@ class Retries {
   // Handles a call whose connection has ended. `torn` means that the client already has part of the
   // reply.
   void on_lost(Call& call, bool may_have_run, bool torn);
-  // Makes a read that a replica has not answered wait like any bounced call, so that it can go to
-  // the primary on the client's own connection.
+  // Makes a call wait like any bounced call. It is a write that a new primary would refuse, or a
+  // read that a replica has not answered and that must take the client's own connection.
   void defer(Call& call) { bounce(call); }
   void on_shut_out(Call& call, std::string_view refusal);
   void on_behind_loss(Call& call) { give_up(call, kBehindLossReply, ErrorKind::kClusterDown); }

@@ -9,6 +9,7 @@ void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
   std::vector<Server*> listed_before;
   for (auto& [id, server] : servers_) {
     if (server.shard != nullptr) listed_before.push_back(&server);
+    if (!server.online || map_->from_minority) server.back_ms = now_ms;
     server.shard = nullptr;
     server.replicas.clear();
     server.read_replica = nullptr;
@@ -64,6 +65,8 @@ void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_
   } else if ((server.has_slots && !has_slots) || (!fresh && server.online && !listed.online)) {
     server.deposed_ms = now_ms;
   }
+  if (fresh) server.back_ms = now_ms;
+  if (!fresh && has_slots && !server.has_slots) server.promotion.unseen = true;
   static_cast<ShardServer&>(server) = listed;
   server.shard = &shard;
   server.has_slots = has_slots;
@@ -127,6 +130,7 @@ void Servers::move(uint16_t slot, Server& to) {
   if (from == &to) return;
   // A move within a shard is a failover, which takes all slots along.
   if (from->shard == to.shard) std::replace(owners_.begin(), owners_.end(), from, &to);
+  if (!to.has_slots) to.promotion.unseen = true;
   owners_[slot] = &to;
   moved_ = true;
   first_slots_.clear();

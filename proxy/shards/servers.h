@@ -40,6 +40,15 @@ struct Server : ShardServer {
   uint64_t moved_ms = 0;     // When the server last changed its address.
   uint64_t retry_at_ms = 0;  // The earliest time to connect again; 0 if the last attempt succeeded.
   uint64_t lost_ms = 0;      // When this slot owner stopped serving (lost_shards.h); otherwise 0.
+  // When the server last lost its mark as failed. If this node could not have seen a mark, this is
+  // when it first saw the server, or last got back to the majority of the primaries.
+  uint64_t back_ms = 0;
+  // The state of the hold on a new primary's writes (new_primaries.h).
+  struct Promotion {
+    bool unseen = false;  // The server has got its first slots, and no hold has begun yet.
+    bool asking = false;
+    uint64_t hold_until_ms = 0;
+  } promotion;
   Outage refusing;
   ShardCounts::Counts counts;  // The metrics counted since the worker's last periodic tick.
   // For a primary, a sample of the reads that its replica has served.
@@ -85,6 +94,7 @@ class Servers {
   bool has_gap_for(uint64_t duration_ms, uint64_t now_ms) const {
     return !whole_ && (gap_since_ms_ == 0 || now_ms - gap_since_ms_ >= duration_ms);
   }
+  bool writes_need_replicas() const { return map_ != nullptr && map_->writes_need_replicas; }
   // Returns the lowest slot of each primary in ascending order, or {0} while no primary is known. A
   // command for all shards is addressed to these slots instead of to servers, so that it follows a
   // failover just as a command with a key does.

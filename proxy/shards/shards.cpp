@@ -176,6 +176,7 @@ void Shards::on_tick() {
   push_clients_.on_tick();
   connections_.on_tick(worker_.now_ms());
   lost_.on_tick();
+  new_primaries_.on_tick();
   copies_.on_tick();
   read_router_.on_tick();
   for (auto& [id, server] : servers_.all()) {

@@ -15,6 +15,7 @@
 #include "proxy/data/worker.h"
 #include "proxy/shards/copies.h"
 #include "proxy/shards/lost_shards.h"
+#include "proxy/shards/new_primaries.h"
 #include "proxy/shards/pipeline.h"
 #include "proxy/shards/push_clients.h"
 #include "proxy/shards/read_router.h"
@@ -85,6 +86,7 @@ class Shards final : public ShardPath {
   Servers& servers() { return servers_; }
   ConnectionPool& connections() { return connections_; }
   const LostShards& lost() const { return lost_; }
+  NewPrimaries& new_primaries() { return new_primaries_; }
   CallPool& calls() { return calls_; }
   Output& output() { return output_; }
   KeyNotifier& key_notifier() { return key_notifier_; }
@@ -123,6 +125,7 @@ class Shards final : public ShardPath {
   CallPool calls_;
   ConnectionPool connections_{*this};
   LostShards lost_{*this};
+  NewPrimaries new_primaries_{*this};
   Output output_;
   KeyNotifier key_notifier_;
   PushClients push_clients_{*this};

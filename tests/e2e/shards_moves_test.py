@@ -317,6 +317,46 @@ def writes_are_held_until_the_cluster_has_elected(stage):
     expect_error(site.connect().cmd("ACL", "DELUSER", "nobody"), "UNCERTAIN azimuth")
 
 
+def promote_without_replicas(shard):
+    """Fails the shard over as planned. The former primary cannot replicate until its `masterauth` is cleared."""
+    former, heir = shard.primary, shard.replicas[0]
+    former.do("CONFIG", "SET", "masterauth", "wrong")
+    heir.do("CLUSTER", "FAILOVER")
+    wait_until(lambda: former.info()["role"] == "slave", 60, "the failover")
+    shard.primary = heir
+    return former
+
+
+@only_azimuth
+def i7_writes_are_held_until_a_new_primary_has_its_replicas(stage):
+    cluster = RedisCluster.of(stage, shards=1, replicas=1)
+    cluster.everywhere("CONFIG", "SET", "min-replicas-to-write", 1)
+    site, hasty = Sharded(stage, cluster, hold_ms=600_000), Sharded(stage, cluster, hold_ms=500)
+    script = "redis.call('publish', 'ran', '') return redis.call('incr', KEYS[1])"
+    cluster.primaries[0].do("RPUSH", "jobs", 1)
+    cluster.shards[0].wait_in_sync()
+    conversations = [([["SET", "a", 1], ["GET", "a"], ["INCR", "a"], ["GET", "a"]], ["OK", b"1", 2, b"2"]),
+                     ([["MULTI"], ["INCR", "b"], ["EXEC"], ["GET", "b"]], ["OK", "QUEUED", [1], b"1"]),
+                     ([["EVAL", script, 1, "c"], ["GET", "c"]], [1, b"1"]),
+                     ([["MSET", "d", 1, "e", 2], ["MGET", "d", "e"]], ["OK", [b"1", b"2"]]),
+                     ([["MSET", "{f}1", 1, "{f}2", 2], ["GET", "{f}2"]], ["OK", b"2"]),
+                     ([["WATCH", "g"], ["MULTI"], ["INCR", "g"], ["EXEC"]], ["OK", "OK", "QUEUED", [1]]),
+                     ([["BLPOP", "none", "jobs", 0]], [[b"jobs", b"1"]])]
+    clients, blocked = [site.connect() for _ in conversations], site.connect()
+    blocked.send("BLPOP", "later", 0)
+    site.wait_blocked(1)
+    former = promote_without_replicas(cluster.shards[0])
+    for client, (commands, _) in zip(clients, conversations):
+        send(client, *commands)
+    expect(site.connect().cmd("GET", "a"), None)
+    expect_error(hasty.connect().cmd("SET", "k", 1), "NOREPLICAS")
+    former.do("CONFIG", "SET", "masterauth", "")
+    for client, (_, replies) in zip(clients, conversations):
+        expect(client.read_n(len(replies)), replies)
+    expect([clients[0].cmd("RPUSH", "later", 1), blocked.read()], [1, [b"later", b"1"]])
+    expect(cluster.primaries[0].calls("publish"), 1)
+
+
 @only_azimuth
 @only_plain
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):

@@ -472,6 +472,14 @@ def quorum_does_not_wait_for_a_replica_that_loads(stage):
     loader.start(wait=False)
     wait_until(lambda: loader.log().count(b"Loading DB in memory") > loads, 60, "the replica loads")
     expect(client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["INCR", "n"]), ["OK", 1])
+    # If the replica's machine has lost power, the primary also lists its old link, which acknowledges nothing more.
+    with shard.primary.admin() as old_link:
+        expect(old_link.cmd("REPLCONF", "listening-port", 1), "OK")
+        history = shard.primary.info()
+        old_link.send("PSYNC", history["master_replid"], int(history["master_repl_offset"]) + 1)
+        old_link.send("REPLCONF", "ACK", 1)
+        wait_until(lambda: "port=1,state=online,offset=1," in str(shard.primary.info()), what="the old link is listed")
+        expect(client.cmd("INCR", "n"), 2)
 
 
 if __name__ == "__main__":
