@@ -149,6 +149,9 @@ void PrimaryObserver::begin_change(Kind kind, const Polled& chosen, Instant now,
 
 void PrimaryObserver::decide(Instant now, std::int64_t unix_ms, SeenRecords& records) {
   const Polled* const chosen = find_in(servers_, chosen_);
+  // A node may start while the primary is down, and should still record its replacement.
+  if (!term_ && chosen != nullptr && chosen->failing)
+    term_ = Term{{chosen_, chosen->server.name, {}}, now, {}, now};
   if (chosen != nullptr && chosen->began && !chosen->failing) {
     const Server& server = chosen->server;
     const bool goes_on = term_ && holds_term(*chosen);

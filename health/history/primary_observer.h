@@ -48,8 +48,8 @@ class PrimaryObserver {
   // Returns the ids of the servers whose INFO is needed within a second. That is none while nothing
   // changes.
   std::vector<std::string> wanted(Instant now) const;
-  // Whether another server has been chosen than the last one that was seen to lead.
-  bool awaits_primary() const { return term_ && !chosen_.empty() && chosen_ != term_->id; }
+  // Whether the chosen server is not the last one that was seen to lead.
+  bool awaits_primary() const { return !chosen_.empty() && (!term_ || chosen_ != term_->id); }
 
  private:
   struct Polled {

@@ -50,11 +50,11 @@ ShardHistory::Watched& ShardHistory::watched_for(const Shard& shard) {
   const std::string& id = shard.primary.id;
   Watched* const known = by_id_.contains(id) ? by_id_.at(id) : nullptr;
   if (known == nullptr) return shards_.emplace_back();
+  if (known->primary == id) return *known;
   const bool is_led = std::ranges::any_of(map_->shards, [&](const Shard& each) {
     return each.primary.id == known->primary && !each.slots.empty();
   });
-  const bool succeeds = !is_led && share_a_slot(shard.slots, known->slots);
-  return known->primary == id || succeeds ? *known : shards_.emplace_back();
+  return !is_led && share_a_slot(shard.slots, known->slots) ? *known : shards_.emplace_back();
 }
 
 // While the news of a failover spreads, a map may list a shard's servers as failed or without

@@ -57,4 +57,13 @@ TEST_CASE("the history's JSON has the time in doubt only if it is known") {
   CHECK(records[1]["doubt_ms"].is_null());
 }
 
+TEST_CASE("a history that is one node's view says so, also without records and with --since") {
+  history::Report report;
+  report.seen_since_unix_ms = kNightMs;
+  const std::string text = history_text(history_since(history_document(report), kNightMs));
+  CHECK(text.starts_with("No change is recorded.\n"));
+  CHECK(text.find("seen since its start at 2027-01-02T03:12:00Z, and is kept in memory only") !=
+        text.npos);
+}
+
 }  // namespace azimuth::history_text_test
