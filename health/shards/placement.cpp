@@ -267,6 +267,9 @@ Placement judge_placement(const ShardMap& map) {
   census.shard_down = map.from_minority;
   for (std::size_t i = 0; i < map.shards.size(); ++i) count_shard(map.shards[i], i, out, census);
   for (const ShardServer& each : map.replaced) count_server(each, false, out, census);
+  for (const std::string_view zone : census.zones) {
+    if (!out.zones.contains(std::string(zone))) out.zones_down.emplace_back(zone);
+  }
   out.verdict = placement_verdict(out, census);
   if (out.verdict == Verdict::kAtRisk) out.steps = PlacementPlanner(map, out).plan();
   if (out.verdict == Verdict::kShardDown || out.verdict == Verdict::kZonesUnknown)

@@ -52,11 +52,12 @@ struct Placement {
   };
 
   Verdict verdict = Verdict::kShardDown;
-  std::size_t primaries = 0;          // the number of shards with slots
-  std::map<std::string, Zone> zones;  // the zones that have a working server; empty if not judged
-  std::vector<Endpoint> unplaced;     // the servers whose zone is unknown
-  std::vector<Endpoint> failed;       // the servers that are marked as failed
-  std::vector<Step> steps;            // sorted by kind, which is the order to take them in
+  std::size_t primaries = 0;            // the number of shards with slots
+  std::map<std::string, Zone> zones;    // the zones that have a working server; empty if not judged
+  std::vector<std::string> zones_down;  // the zones whose servers have all failed
+  std::vector<Endpoint> unplaced;       // the servers whose zone is unknown
+  std::vector<Endpoint> failed;         // the servers that are marked as failed
+  std::vector<Step> steps;              // sorted by kind, which is the order to take them in
 
   // The most primaries that a zone may hold, so that the others are a majority.
   std::size_t primaries_per_zone_max() const { return primaries == 0 ? 0 : (primaries - 1) / 2; }

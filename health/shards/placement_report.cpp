@@ -134,6 +134,8 @@ std::string placement_advice(const Placement& placement, std::vector<std::string
 PlacementReport report_zone_risk(const ShardMap& map, const Placement& placement) {
   PlacementReport report{PlacementReport::kAtRisk, {}};
   std::vector<std::string> risks;
+  if (placement.verdict == Placement::Verdict::kZoneDown)
+    risks.push_back("no server is left in zone " + listed(first_few(placement.zones_down)));
   for (const auto& [name, zone] : placement.zones) {
     if (!placement.is_at_risk(zone)) continue;
     report.zones_at_risk[name] = true;

@@ -102,17 +102,17 @@ std::string advice_with_majority(const ShardLosses& losses) {
 
 std::string advice_without_majority(const ShardLosses& losses, bool isolated) {
   const std::string check = fmt::format(
-      "first check, from another zone or machine, for a running Redis at {}. If it "
+      "first check, from another zone or machine, for a running Redis at {}. If one "
       "runs, mend the network or this node's login, and promote no replica. Otherwise ",
       listed(first_few(losses.lost)));
   if (!isolated)
-    return check + "start it, or run `azimuth status` again after cluster-node-timeout";
+    return check + "start them, or run `azimuth status` again after cluster-node-timeout";
   const std::string advice =
-      check + "start it: no replica is elected without over half of the primaries";
+      check + "start them: no replica is elected without over half of the primaries";
   // Promotions that restore no majority would leave every shard down.
   if (!losses.is_majority(losses.left() + losses.heirs.size()))
     return advice + heirless_sentence(losses);
-  return advice + ". If it will stay down, run " +
+  return advice + ". If they will stay down, run " +
          failover_commands(losses, "CLUSTER FAILOVER TAKEOVER") +
          ". That loses the writes that the replica lacks. If the old primary is only cut off, its "
          "shard then has two primaries, and the writes of one will be lost" +

@@ -240,7 +240,7 @@ TEST_CASE("while a zone is down, the advice is to bring it back") {
   ShardMap map = map_of({"bc", "bcA", "cAb"});
   map.replaced.push_back(server_in('A', 9));
   const Finding finding = report_placement(map).finding;
-  CHECK_THAT(finding.text, Contains("zone b would stop every shard"));
+  CHECK_THAT(finding.text, Contains("left in zone a; the loss of zone b would stop every shard"));
   CHECK_THAT(finding.advice,
              Catch::StartsWith("bring back h:22, h:31 and h:9") && !Contains("CLUSTER"));
   CHECK(report_placement(map_of({"Abc", "bca", "cab"})).state == "unknown");
