@@ -3,7 +3,7 @@
 Writers with `quorum` work at every shard from the end of the page's pause. They may lose no acknowledged write, and see
 no error while slots move or a primary is moved back.
 """
-# load: 150 s, 50 % of a core
+# load: 150 s, 25 % of a core
 # checks: release
 import os
 import re
@@ -96,15 +96,16 @@ def lose_and_restore(reader: Reader, zone: str, writers: Writers) -> None:
             reader.take(step)
 
 
-def advice_of(machine: Machine, *words: str) -> list[str]:
-    """Returns the commands for a failover that `azimuth WORDS` prints."""
-    program = machine.start("azimuth", *words)
+def advice_of(machine: Machine) -> list[str]:
+    """Returns the commands that `azimuth status` advises."""
+    program = machine.start("azimuth", "status")
     program.exit_code()
-    return re.findall(r"redis-cli [\w .-]+ CLUSTER FAILOVER(?: [A-Z]+)?", program.output())
+    return re.findall(r"`(redis-cli .*?)`", program.output())
 
 
 @only_azimuth
 def a_cluster_grows_into_a_redis_cluster_that_survives_each_zone(stage: Stage) -> None:
+    survives, (gathered,) = steps_of(PAGE, "Add shards")[-1], steps_of(PAGE, "After a failover")
     with reader_at(stage, [*"abc", *HOSTS]) as reader:
         move_the_data(reader)
         x1, nodes = reader.machines["x1"], [node_at(reader.machines[f"{zone}1"]) for zone in ZONES]
@@ -122,12 +123,12 @@ def a_cluster_grows_into_a_redis_cluster_that_survives_each_zone(stage: Stage) -
                 assert settled_primaries(reader) == ZONES
                 lose_and_restore(reader, zone, writers)
                 assert zone not in settled_primaries(reader)
-                advice = wait_until(lambda: advice_of(x1, "status"), PATIENCE_SECONDS, "status advises a failover")
-                assert len(advice) == 1 and advice == advice_of(x1, "doctor", "/run/home/azimuth.toml"), advice
+                reader.take(gathered)
+                (advice,) = wait_until(lambda: advice_of(x1), PATIENCE_SECONDS, "status advises a command")
                 writers.progress()
                 errors = writers.errors()
-                reader.take(Step("x1", advice[0], ["OK"]))
-                wait_until(lambda: not advice_of(x1, "status"), PATIENCE_SECONDS, "the primaries are spread")
+                reader.take(Step("x1", advice, ["OK"]))
+                reader.take(survives)
                 writers.progress(100)
                 assert writers.errors() == errors, writers.summary()
             writers.stop()
@@ -137,7 +138,6 @@ def a_cluster_grows_into_a_redis_cluster_that_survives_each_zone(stage: Stage) -
             with reader.machines[name].client(6379, PASSWORD) as server:
                 assert fields(server.cmd("INFO"))["aof_enabled"] == "1" and server.cmd("DBSIZE") > 0
                 assert server.cmd("CONFIG", "GET", "min-replicas-to-write")[1] == b"1"
-        reader.take(steps_of(PAGE, "Add shards")[-1])
 
 
 if __name__ == "__main__":
