@@ -33,14 +33,13 @@ class PlacementPlanner {
     for (const std::size_t shard : confined_) give_second_zone(shard);
     for (auto& [name, zone] : zones_) {
       while (zone.leads.size() > per_zone_max_) {
-        std::set<std::string_view> visited;
-        if (!move_primary_out(name, visited)) make_way_out(zone);
+        if (!relieve(name)) make_way_out(zone);
       }
     }
-    for (std::size_t i = 0; i < shards_.size(); ++i) {
-      const Copy& leader = shards_[i].leader;
-      if (!shards_[i].copies.empty() && leader.server != &map_.shards[i].primary)
-        add_step(Placement::Step::Kind::kFailover, i, leader);
+    for (const std::size_t shard : promoted_) {
+      const Copy& leader = shards_[shard].leader;
+      if (leader.server != &map_.shards[shard].primary)
+        add_step(Placement::Step::Kind::kFailover, shard, leader);
     }
     std::ranges::stable_sort(steps_, {}, &Placement::Step::kind);
     return std::move(steps_);
@@ -54,6 +53,7 @@ class PlacementPlanner {
   struct PlannedShard {
     std::vector<Copy> copies;  // the primary, and the usable replicas
     Copy leader;               // the copy that is the primary after all steps
+    bool promoted = false;
   };
   // A server that may be given to another shard. A spare belongs to no shard.
   struct Donor {
@@ -155,9 +155,19 @@ class PlacementPlanner {
   }
 
   // Moves one primary out of `zone`, and returns whether that was possible. If all replicas are in
-  // full zones, one of those passes a primary on first: an augmenting path, as in a matching. A
-  // full zone holds nearly half of the primaries, so at most two moves need that search.
-  bool move_primary_out(std::string_view zone, std::set<std::string_view>& visited) {
+  // full zones, one of those passes a primary on first: an augmenting path, as in a matching. The
+  // path is a shortest one, so that an operator who asks again after each step is not led in a
+  // circle. A full zone holds nearly half of the primaries, so at most three zones are full, and at
+  // most two moves need this search.
+  bool relieve(std::string_view zone) {
+    for (int detours = 0; detours < 3; ++detours) {
+      std::set<std::string_view> visited;
+      if (move_primary_out(zone, detours, visited)) return true;
+    }
+    return false;
+  }
+
+  bool move_primary_out(std::string_view zone, int detours, std::set<std::string_view>& visited) {
     visited.insert(zone);
     const std::vector<std::size_t>& leads = zones_.at(zone).leads;
     for (auto shard = leads.rbegin(); shard != leads.rend(); ++shard) {
@@ -167,9 +177,11 @@ class PlacementPlanner {
       promote(*shard, best);
       return true;
     }
+    if (detours == 0) return false;
     for (const std::size_t shard : leads) {
       for (const Copy& copy : shards_[shard].copies) {
-        if (visited.contains(copy.zone) || !move_primary_out(copy.zone, visited)) continue;
+        if (visited.contains(copy.zone) || !move_primary_out(copy.zone, detours - 1, visited))
+          continue;
         promote(shard, copy);
         return true;
       }
@@ -182,6 +194,7 @@ class PlacementPlanner {
     leads.erase(std::find(leads.rbegin(), leads.rend(), shard).base() - 1);
     zones_.at(heir.zone).leads.push_back(shard);
     shards_[shard].leader = heir;
+    if (!std::exchange(shards_[shard].promoted, true)) promoted_.push_back(shard);
   }
 
   std::size_t load(std::string_view zone) const { return zones_.at(zone).leads.size(); }
@@ -196,6 +209,7 @@ class PlacementPlanner {
   std::vector<PlannedShard> shards_;  // by index in the map; without copies if it has no slots
   std::map<std::string_view, PlannedZone> zones_;
   std::vector<std::size_t> confined_;
+  std::vector<std::size_t> promoted_;  // in the order that makes room before it is needed
   std::vector<Placement::Step> steps_;
 };
 

@@ -44,9 +44,8 @@ def wait_writes(site: Any, keys: list[str]) -> None:
 @only_azimuth
 @only_plain
 def the_printed_steps_spread_a_cluster_over_its_zones(stage: Any) -> None:
-    cluster = RedisCluster.of(stage, replicas=1)
+    cluster = RedisCluster.of(stage, "--cluster-replica-no-failover", "no", replicas=1)
     cluster.add_shard()
-    cluster.everywhere("CONFIG", "SET", "cluster-replica-no-failover", "no")
     nodes = cluster.nodes
     stage._keep(cluster.shards.pop().primary)  # Sharded needs a key for each shard, and the spare has none.
     unzoned = Sharded(stage, cluster)
@@ -58,7 +57,8 @@ def the_printed_steps_spread_a_cluster_over_its_zones(stage: Any) -> None:
     (replicate,) = advised(stage, site, "REPLICATE")
     (failover,) = advised(stage, site, "FAILOVER")
     expect([site.status()["shards"]["placement"]["zones_at_risk"], verdicts(stage, site)], [["a", "b"], ["warning"]])
-    assert f'zone_at_risk{{zone="a",first_step="run `{replicate}`"}} 1' in site.get("/metrics")[1]
+    expect(re.findall(r'zone_at_risk{zone="(.)",first_step="run `(.*)`"} 1', site.get("/metrics")[1]),
+           [("a", replicate), ("b", replicate)])
     assert replicate in site.get("/live/now")[1]
     run(replicate)
     run(failover)
