@@ -36,11 +36,23 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   return {WhyCode::kAwaitsPods, missing, {std::to_string(founders), set}};
 }
 
-Why wait_for_founders(std::size_t present, std::size_t expected, const Names& witnesses) {
+// Whether `peer` does not count towards bootstrap_expect yet. A non-voting member promises nothing,
+// so two voters that have not met could each count it, or one like it, and found two clusters. The
+// wait gives gossip the time to introduce them.
+bool is_new_non_voter(const Core& core, const Core::Peer& peer) {
+  return peer.facts.member && !peer.facts.wants_vote &&
+         core.last_now < peer.alive_since + core.times.patience;
+}
+
+Why wait_for_founders(std::size_t present, std::size_t expected, const Names& witnesses,
+                      const Names& new_non_voters) {
   const std::size_t more = expected - present;
   const std::string lacking = fmt::format("{} more member{}", more, more == 1 ? "" : "s");
   Why why{WhyCode::kAwaitsFounders, {}, {lacking, std::to_string(expected)}};
-  if (!witnesses.empty()) {
+  if (!new_non_voters.empty()) {
+    why.details.push_back("; a non-voting member counts after a few seconds: " +
+                          listed(new_non_voters));
+  } else if (!witnesses.empty()) {
     why.details.push_back(fmt::format(", and counts members alone; {} {}", listed(witnesses),
                                       witnesses.size() == 1 ? "is a witness" : "are witnesses"));
   }
@@ -51,7 +63,7 @@ Why wait_for_founders(std::size_t present, std::size_t expected, const Names& wi
 
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters) {
   if (!core.refused.empty()) return {WhyCode::kReleaseRefused, core.refused};
-  Names members, witnesses, unready;
+  Names members, witnesses, unready, new_non_voters;
   std::size_t count = 0;
   const auto consider = [&](const std::string& node, bool member, bool wants_vote, bool ready) {
     if (member) ++count;
@@ -79,12 +91,14 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
           {std::to_string(core.settings.bootstrap_expect), std::to_string(facts.bootstrap_expect)}};
     }
     consider(node, facts.member, facts.wants_vote, facts.redis_ready);
+    if (!by_force && is_new_non_voter(core, known)) new_non_voters.push_back(node);
   }
   if (core.settings.bootstrap_expect == 0) return {WhyCode::kAwaitsMember};
+  count -= new_non_voters.size();
   if (!core.settings.stateful_set.empty()) {
     if (Why wait = wait_for_pods(core, pods, by_force); !wait.empty()) return wait;
   } else if (count < core.settings.bootstrap_expect) {
-    return wait_for_founders(count, core.settings.bootstrap_expect, witnesses);
+    return wait_for_founders(count, core.settings.bootstrap_expect, witnesses, new_non_voters);
   }
   if (!unready.empty()) return {WhyCode::kAwaitsFounderRedis, unready};
   std::ranges::sort(members);

@@ -36,8 +36,6 @@ def the_votes_and_the_primary_move_under_clients_and_stay_across_restarts(stage:
             node = cluster.add(name, voter=name.startswith("eu"), bootstrap=2)
             node.region = name[:2]
             node.start()
-            if name == "eu2":  # Two are no majority of five, so two pairs could each found a cluster.
-                wait_settled(cluster, ["eu1", "eu2"])
         wait_settled(cluster, ["eu1", "eu2"])
         asked = cluster.by_id("ap1")
         assert "there are members in ap, eu and us" in region(stage, asked, 1, "move", "mars")

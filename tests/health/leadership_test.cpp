@@ -849,6 +849,54 @@ TEST_CASE("a reader that only joins does not hold up the first ballot") {
   CHECK(world.run_until_settled());
 }
 
+TEST_CASE("I2: two voters that each meet a reader before they meet each other found one cluster") {
+  World world;
+  for (const char* id : {"a1", "b2", "r3", "r4"})
+    world.add(id, true, 2).settings.wants_vote = id[0] != 'r';
+  world.cut("a1", "b2");
+  SECTION("the same readers") {}
+  SECTION("different readers") {
+    world.cut("a1", "r4");
+    world.cut("b2", "r3");
+  }
+  world.run(1000);  // so that gossip never shows a node across a cut
+  for (const char* id : {"r3", "r4", "a1", "b2"}) world.start(id);
+  world.run(3000);
+  CHECK_THAT(world.machine("a1").view().why.text(), Catch::Contains("after a few seconds: r3"));
+  world.kill("b2");
+  world.start("b2");
+  world.run(1000);
+  world.heal();
+  REQUIRE(world.run_until_settled(500));
+  CHECK(world.machine("b2").view().electorate.voters == Words{"a1", "b2"});
+}
+
+TEST_CASE("bootstrap_expect may count the readers too") {
+  World world;
+  for (const char* id : {"a1", "b2", "r3"}) world.add(id).settings.wants_vote = id[0] != 'r';
+  SECTION("beside two voters") {}
+  SECTION("beside one voter") { world.node("b2").settings.wants_vote = false; }
+  for (const char* id : {"a1", "b2", "r3"}) world.start(id);
+  CHECK(world.run_until_settled(6000));
+}
+
+TEST_CASE("I2: two first ballots that share one voter found one cluster") {
+  World world;
+  for (const char* id : {"a1", "b2", "c3", "d4", "e5"}) world.add(id);
+  for (const char* one : {"a1", "b2"}) {
+    for (const char* other : {"c3", "d4"}) world.cut(one, other);
+  }
+  world.run(1000);  // so that gossip never shows a node across a cut
+  world.away["c3"] = 100;
+  for (const char* id : {"c3", "d4", "e5"}) world.start(id);
+  world.run(150);  // e5 has promised, and c3 does not know it yet
+  for (const char* id : {"a1", "b2"}) world.start(id);
+  world.run(3000);
+  world.heal();
+  REQUIRE(world.run_until_settled());
+  CHECK_FALSE(world.saw("other_group"));
+}
+
 TEST_CASE("bootstrap_expect counts members, and says so where there is a witness") {
   World world;
   world.add("a1");

@@ -127,10 +127,12 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
-    PeerFacts& known = peers[std::string(node)].facts;
+    Peer& peer = peers[std::string(node)];
+    PeerFacts& known = peer.facts;
+    const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
+    if (back) peer.alive_since = now;
     // When a voter returns, retry the election sooner. The last ballot may have failed for lack of
     // that voter.
-    const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       const bool is_needed = !hears_majority();
       search_.next = earlier_of(search_.next, is_needed ? now : now + times.renew);

@@ -83,6 +83,7 @@ struct ConsensusState {
 
   struct Peer {
     PeerFacts facts;
+    Instant alive_since{};  // when gossip last reported the peer as new, returned or restarted
     // The fields from here to `refuses` track the peer's answers while this node is the leader.
     std::optional<Grant> grant;
     Instant granted{};                 // the send time of the last Renew that the peer granted
