@@ -8,6 +8,25 @@
 #include "proxy/setup/refusal.h"
 
 namespace azimuth::setup {
+namespace {
+
+// Applies the token's edit, if it has one, and tells the operator which settings are copied.
+CopiedMember with_edit(const Token& token, CopiedMember member) {
+  if (!token.edit || token.edit->settings == member.answer.settings) return member;
+  if (apply_edit(*token.edit, member.answer)) {
+    std::printf(
+        "This member gets the settings file from which the token was printed. That differs from "
+        "what %s is running with.\n",
+        member.name.c_str());
+  } else {
+    std::printf(
+        "The token holds an outdated edit, so this member gets what %s is running with now.\n",
+        member.name.c_str());
+  }
+  return member;
+}
+
+}  // namespace
 
 CopiedMember fetch_member(const Token& token, const Survey& survey, const std::string& password) {
   const std::string question =
@@ -24,10 +43,11 @@ CopiedMember fetch_member(const Token& token, const Survey& survey, const std::s
     has_older = has_older || reply.refused;
     std::optional<joining::Answer> answer = joining::decode_answer(reply.text);
     if (!answer) continue;
-    if (!answer->withheld) return {node.id, announced->host, std::move(*answer)};
+    if (!answer->withheld) return with_edit(token, {node.id, announced->host, std::move(*answer)});
     throw Refusal("the token lacks the present password of " + node.id +
-                  ": run `azimuth token` on a member, and use that line. If only Redis's password "
-                  "has changed, you can instead name it with --password-file FILE");
+                  ": run `azimuth token` on a member, and use that line. If you have edited a "
+                  "password there, reload first. If only Redis's password has changed, you can "
+                  "instead name it with --password-file FILE");
   }
   if (!has_older) throw Refusal("no member says how it is set up: try again");
   std::puts(
@@ -56,15 +76,16 @@ std::vector<std::string> copy_here(Plan& plan, const CopiedMember& member, ThisM
   return remarks;
 }
 
-ClusterValues fetch_values(const Token& token, const Endpoint& local) {
+joining::Answer fetch_in_force(const Token& token, const Endpoint& local) {
+  const joining::Question question{{token.login.password, token.admin_password}};
   const PeerAccess access = access_of(token);
   std::vector<Endpoint> nodes = token.nodes;
   nodes.front() = local;
   for (const Endpoint& node : nodes) {
-    const NodeReply reply = ask_node(node, encode(joining::Question{}), access);
-    if (auto answer = joining::decode_answer(reply.text)) return std::move(answer->values);
+    const NodeReply reply = ask_node(node, encode(question), access);
+    if (auto answer = joining::decode_answer(reply.text)) return std::move(*answer);
   }
-  return {};
+  return {.values = {}, .withheld = true};
 }
 
 }  // namespace azimuth::setup

@@ -13,7 +13,8 @@
 namespace azimuth::setup {
 
 // Returns the present setup of the member that has answered the survey, or else of another living
-// one. Only if all that answer run 0.6.0 or older, it returns the setup that `token` describes.
+// one, with the token's edit if that still applies. Only if all that answer run 0.6.0 or older, it
+// returns the setup that `token` describes.
 // `password` is one more Redis password to try, or empty. Throws a Refusal if no member answers, or
 // if the passwords are outdated.
 CopiedMember fetch_member(const Token& token, const Survey& survey, const std::string& password);
@@ -23,8 +24,8 @@ CopiedMember fetch_member(const Token& token, const Survey& survey, const std::s
 // which this machine reaches the cluster, and is used only if the advertised one is not local.
 std::vector<std::string> copy_here(Plan& plan, const CopiedMember& member, ThisMachine machine);
 
-// Returns the cluster's values, from the node at `local` or else from another node of `token`. They
-// are empty if no node tells them.
-ClusterValues fetch_values(const Token& token, const Endpoint& local);
+// Returns the answer of the node at `local`, or else of another node of `token`. If none answers,
+// the result is withheld, and has no values.
+joining::Answer fetch_in_force(const Token& token, const Endpoint& local);
 
 }  // namespace azimuth::setup

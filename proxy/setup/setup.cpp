@@ -522,8 +522,9 @@ int run_token(const Options& options) {
   const SecretKey key = cluster ? must(read_cluster_key(cluster->key_file))[0].root : SecretKey();
   const Token alone = must(token_of(result.settings, key));
   const Endpoint local = reached_locally(result.settings.peer->address);
-  const Token token =
-      *token_of(result.settings, key, living_members(alone, local), fetch_values(alone, local));
+  const joining::Answer in_force = fetch_in_force(alone, local);
+  Token token = *token_of(result.settings, key, living_members(alone, local), in_force.values);
+  token.edit = edit_in(result.settings, in_force);
   say(join_line(token, file == "/etc/azimuth/azimuth.toml"));
   return 0;
 }

@@ -140,6 +140,20 @@ joining::Answer answer_in(const Token& token, bool ipv6) {
   return answer;
 }
 
+std::optional<TokenEdit> edit_in(const Settings& own, const joining::Answer& in_force) {
+  const joining::Question question{{own.redis->password, own.admin ? own.admin->password : ""}};
+  std::string text = answer_to(question, with_cluster_values(own, in_force.values), false).settings;
+  if (in_force.withheld || text == in_force.settings) return std::nullopt;
+  return TokenEdit{std::move(text), checksum_of(in_force.settings)};
+}
+
+bool apply_edit(const TokenEdit& edit, joining::Answer& answer) {
+  if (edit.replaces != checksum_of(answer.settings)) return false;
+  answer.settings = edit.settings;
+  answer.awaits_restart.clear();
+  return true;
+}
+
 std::string to_text(const Token& token) {
   WireWriter out;
   out.text(token.cluster);
@@ -165,6 +179,11 @@ std::string to_text(const Token& token) {
   if (token.setup.dns) write_listener(out, *token.setup.dns);
   out.boolean(token.setup.quorum);
   out.boolean(token.setup.narrowed);
+  out.boolean(token.edit.has_value());
+  if (token.edit) {
+    out.text(token.edit->settings);
+    out.text(token.edit->replaces);
+  }
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -224,6 +243,8 @@ Result<Token> parse_token(std::string_view given) {
   if (!in.at_end() && in.boolean()) token.setup.dns = read_listener(in);
   token.setup.quorum = !in.at_end() && in.boolean();
   token.setup.narrowed = !in.at_end() && in.boolean();
+  if (!in.at_end() && in.boolean())
+    token.edit = {std::string(in.text(kMiB)), std::string(in.text(kChecksumBytes))};
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

@@ -53,6 +53,12 @@ struct TokenSetup {
   SentinelPort sentinel;
 };
 
+// The settings file from which a token was printed, if that differed from the settings in force.
+struct TokenEdit {
+  std::string settings;  // as in joining::Answer
+  std::string replaces;  // the checksum of the settings in force
+};
+
 struct Token {
   std::string cluster;
   SecretKey key;
@@ -61,6 +67,7 @@ struct Token {
   Login login;                  // the login that azimuth uses at every member's Redis
   std::string admin_password;   // empty if there is none
   TokenSetup setup;
+  std::optional<TokenEdit> edit;
 };
 
 // Builds the join token of the member whose own settings are `own`, in a cluster with `values`. The
@@ -71,6 +78,13 @@ Result<Token> token_of(const Settings& own, const SecretKey& key, std::vector<En
 // Returns Token::setup in the form in which a member tells its present setup. `ipv6` says whether
 // the cluster uses IPv6.
 joining::Answer answer_in(const Token& token, bool ipv6);
+
+// Returns the edit by which a member's settings file, `own`, differs from a running member's
+// answer. Returns nothing if a new member would copy the same, or if the answer is withheld.
+std::optional<TokenEdit> edit_in(const Settings& own, const joining::Answer& in_force);
+// Puts `edit` into `answer`, unless the settings in force have changed since the edit was noted.
+// Returns whether it did.
+bool apply_edit(const TokenEdit& edit, joining::Answer& answer);
 
 std::string to_text(const Token& token);
 // Decodes a token. White space is skipped, since terminals and mail wrap long lines. The error says

@@ -110,7 +110,8 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         # free only when the other nodes have declared `a` dead, not while they merely suspect a failure.
         wait_until(lambda: all("event=node_dead node=a " in each.journal() for each in (b, c)), what="a is dead")
         spare = machines.add("spare")
-        assert "a is a member" in spare.run("azimuth", "join", founders, "--name", "a")
+        said = spare.run("azimuth", "join", founders, "--name", "a")
+        assert "a is a member" in said and "is running with" not in said, said
         assert spare.ask("GET", "k", password=password) == b"v"
 
         # Nodes b and c both joined through node a, which is now gone. After a reboot they must still find each other.
@@ -357,8 +358,9 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         token = token_in(a.run("env", 'AZIMUTH_SET=admin.password="s3cret"', "azimuth", "token"))
         a.settings.write_text(a.settings.read_text().replace("[admin]", '[admin]\npassword = "s3cret"'))
         assert token_in(a.run("azimuth", "token")) == token
+        said = b.run("azimuth", "join", token, "--region", "us", "--reader")
+        assert "Voters: a." in said and "differs from what a is running with" in said, said
         a.reload()
-        assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
         b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
         assert "admin.password" not in b.run("azimuth", "doctor")
         # Once an operator has chosen the primary's region, a member that joins in another region gets no vote. So

@@ -282,6 +282,26 @@ TEST_CASE("a token that is cut anywhere, or has a wrong character, is refused") 
   }
 }
 
+TEST_CASE("a token carries an edit that is not in force, until the member's settings change") {
+  const auto in_force = [](const Settings& member) {
+    return answer_of(member, {member.redis->password});
+  };
+  const Settings edited = inviter(port("0.0.0.0:6380", "durability = 'quorum'\n"));
+  CHECK_FALSE(edit_in(edited, in_force(edited)));
+  CHECK_FALSE(edit_in(edited, answer_of(inviter(), {"wrong"})));
+  Token token = sent(edited);
+  token.edit = edit_in(edited, in_force(inviter()));
+  const std::optional<TokenEdit> edit = parse_token(to_text(token))->edit;
+  REQUIRE(edit);
+
+  joining::Answer answer = in_force(inviter());
+  CHECK(apply_edit(*edit, answer));
+  CHECK(joined_by(answer).settings.listen[0].durability == Durability::kQuorum);
+  answer = in_force(inviter(port("0.0.0.0:6380", kTls)));
+  CHECK_FALSE(apply_edit(*edit, answer));
+  CHECK(joined_by(answer).settings.listen[0].tls_cert_file == "/node.crt");
+}
+
 TEST_CASE("a token without its last character is refused, whatever its length") {
   Token token = sent(inviter());
   for (int i = 0; i < 100; ++i) {
