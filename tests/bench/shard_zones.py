@@ -44,7 +44,7 @@ ROUND_TRIP_MS, SLOW_ROUND_TRIP_MS = 2, 200
 CALM_S, FAULT_S, LAST_S, RETURN_S = 3, 20, 8, 22
 PAUSE_S, QUORUM_PAUSE_S_MAX = 0.5, 8
 # RedisCluster turns elections off. These options bring Redis's defaults back.
-DEFAULTS = "--cluster-replica-no-failover no --cluster-replica-validity-factor 10 --repl-diskless-sync yes"
+DEFAULTS = "--cluster-replica-no-failover no --cluster-replica-validity-factor 10"
 
 
 class Figures(NamedTuple):
@@ -65,7 +65,7 @@ def manual_settings() -> list[tuple[str, str]]:
     """Returns the settings for Redis that sharding.md gives, except those for logins and for the process."""
     text = blocks("sharding.md", "Prepare", "text")[0]
     limits = re.findall(r"(min-replicas-\S+) (\d+)", (MANUAL / "sharding.md").read_text())
-    return re.findall(r"(?m)^((?:cluster|append)\S+) (\S+)", text) + limits
+    return re.findall(r"(?m)^((?:cluster|append|repl)\S+) (\S+)", text) + limits
 
 
 class Server(PlacedRedis, ClusterNode):
@@ -165,7 +165,8 @@ def measure(stage: Stage, fault: str) -> dict[str, Figures]:
     def figures(system: str) -> Figures:
         sick, *healthy = (writer_key(cluster, HEALTHY, system, shard) for shard in range(3))
         keys = [writer_key(cluster, zone, system, shard) for zone in zones for shard in range(3)]
-        return Figures(max(waits(sick)), max(sum(wait > PAUSE_S for wait in waits(key)) for key in healthy),
+        pause_s = PAUSE_S + min(median_ms(healthy[0]) / 1000, PAUSE_S)  # A write's usual time is no pause.
+        return Figures(max(waits(sick)), max(sum(wait > pause_s for wait in waits(key)) for key in healthy),
                        max(max(waits(key)) for key in healthy),
                        sum(len({number for *_, number in done[key]} - cluster.members_of(key)) for key in keys),
                        median_ms(healthy[0]), median_ms(system))

@@ -136,7 +136,9 @@ class Reader:
             self.dev = program
             printed = program.says(r"(?s).*azimuth dev ready [^\n]*\n")[0]
         else:
-            assert program.exit_code() == 0, step.complaint(program.output())
+            # A rebalance takes minutes, because the servers sync a file for each slot that moves.
+            code = program.exit_code(600) if "--cluster rebalance" in step.command else program.exit_code()
+            assert code == 0, step.complaint(program.output())
             printed = program.output()
         assert step.matches(printed), step.complaint(printed)
         return printed

@@ -76,8 +76,8 @@ class Program:
         assert found, f"it ended without {pattern!r}:\n{self.output()}"
         return found
 
-    def exit_code(self) -> int:
-        code = self.process.wait(90)
+    def exit_code(self, seconds: float = 90) -> int:
+        code = self.process.wait(seconds)
         sanitizer.check(self.output())
         return code
 
