@@ -13,6 +13,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kServersNamedMax = 8;
+constexpr std::uint64_t kQuorumPauseSecondsMax = 8;
 
 bool can_spare_a_replica(const Shard& shard) {
   if (shard.slots.empty()) return true;
@@ -74,6 +75,26 @@ std::optional<Finding> min_replicas_finding(const ShardMap& map) {
                  "every shard has two replicas, so `min-replicas-to-write 1` and "
                  "`min-replicas-max-lag 2` at every server would stop a primary's writes about "
                  "three seconds after it is cut off from them, or has lost them all"};
+}
+
+// Redis pings a server after half the timeout at the latest, and then waits a whole one.
+Finding quorum_pause_finding(const ShardMap& map, std::uint64_t node_timeout_ms) {
+  Finding finding{Finding::Level::kOk, "quorum_pause", "shards",
+                  "no shard has a second replica, so a shard's `quorum` writes stop for as long as "
+                  "its replica is away"};
+  const auto has_two = [](const Shard& shard) { return shard.replicas.size() >= 2; };
+  if (std::ranges::none_of(map.shards, has_two)) return finding;
+  const std::uint64_t pause_s = (node_timeout_ms + node_timeout_ms / 2 + 999) / 1000;
+  finding.text = "a lost replica pauses its shard's `quorum` writes for about " +
+                 std::to_string(pause_s) + " s, because cluster-node-timeout is " +
+                 std::to_string(node_timeout_ms) +
+                 ". A lost zone does that to every shard with a replica there";
+  if (pause_s <= kQuorumPauseSecondsMax) return finding;
+  finding.level = Finding::Level::kWarning;
+  finding.advice =
+      "for about 6 s, send `CONFIG SET cluster-node-timeout 4000` to every server, and put that "
+      "into its redis.conf. A command that blocks a primary for over 4 s can then cause a failover";
+  return finding;
 }
 
 Finding not_examined(const std::string& address) {

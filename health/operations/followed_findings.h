@@ -2,6 +2,7 @@
 // Redis Cluster, and of follow mode. Pure.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -20,6 +21,11 @@ std::optional<Finding> old_data_finding(const RedisSight& sight, bool is_managed
 // working replicas, and no two servers of a shard are known to share a zone. Otherwise the setting
 // would stop writes when one server or zone is lost, or would not notice a cut.
 std::optional<Finding> min_replicas_finding(const ShardMap& map);
+
+// Says how long `quorum` writes pause when a replica is lost, given the servers' highest
+// cluster-node-timeout. That is a warning if the pause exceeds eight seconds, and a shorter timeout
+// would help: some shard has a second replica.
+Finding quorum_pause_finding(const ShardMap& map, std::uint64_t node_timeout_ms);
 
 // Reports that `azimuth doctor` ran out of time before it reached the server at `address`.
 Finding not_examined(const std::string& address);

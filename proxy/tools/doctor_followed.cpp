@@ -15,6 +15,7 @@
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/doctor_server.h"
 #include "session/reply_framer.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {
@@ -29,6 +30,7 @@ struct ServerVisit {
   bool begun = false;
   ServerAnswers answers = {};
   std::optional<std::string> min_replicas = {};  // min-replicas-to-write, in a Redis Cluster
+  std::int64_t node_timeout_ms = 0;              // cluster-node-timeout; 0 if unknown
   std::vector<std::string> view = {};            // a listed server's replies to shard_questions()
 };
 
@@ -75,6 +77,7 @@ class FollowedExam {
     if (std::ranges::any_of(visits_, is_unset)) {
       if (const auto found = min_replicas_finding(*map)) all.push_back(*found);
     }
+    if (const auto found = quorum_pause(*map)) all.push_back(*found);
     return all;
   }
 
@@ -133,6 +136,8 @@ class FollowedExam {
       ask_server(redis, settings_, address, server.answers);
       if (!settings_.shards || !server.answers.logged_in) return;
       server.min_replicas = setting_at(redis, "min-replicas-to-write");
+      const std::string timeout = setting_at(redis, "cluster-node-timeout").value_or("");
+      server.node_timeout_ms = parse_integer(timeout).value_or(0);
       if (!server.discovered) server.view = raw_replies(redis, shard_questions());
     };
     visit_server(server.endpoint, tls_.target(server.endpoint), server.answers.trouble, ask);
@@ -160,6 +165,16 @@ class FollowedExam {
     }
     survey.decide(now);
     return survey.topology().shards;
+  }
+
+  std::optional<Finding> quorum_pause(const ShardMap& map) const {
+    const std::int64_t timeout_ms =
+        std::ranges::max_element(visits_, {}, &ServerVisit::node_timeout_ms)->node_timeout_ms;
+    const auto uses_quorum = [](const ListenSettings& each) {
+      return each.durability == Durability::kQuorum;
+    };
+    if (timeout_ms <= 0 || std::ranges::none_of(settings_.listen, uses_quorum)) return std::nullopt;
+    return quorum_pause_finding(map, static_cast<std::uint64_t>(timeout_ms));
   }
 
   Findings judge_all() {

@@ -111,6 +111,9 @@ def doctor_finds_every_server_and_its_advice_keeps_the_data(stage: Stage) -> Non
     found = findings_at(stage, url)
     expect(servers_with(found, "persistence", "warning"), everybody)
     assert servers_with(found, "min_replicas", "ok")
+    assert not servers_with(found, "quorum_pause", "warning")
+    on_quorum = "--set", "listen.0.address=127.0.0.1:1", "--set", "listen.0.durability=quorum"
+    assert "writes for about 180 s" in doctor(stage, "--redis", url, *on_quorum)
     expect(doctor(stage, "--redis", url).count("appendonly yes"), 1)
 
     primary.do("SET", "kept", 1)
