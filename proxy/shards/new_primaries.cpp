@@ -1,5 +1,6 @@
 #include "proxy/shards/new_primaries.h"
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -11,6 +12,10 @@
 
 namespace azimuth::shards {
 namespace {
+
+// The time in which replicas connect to a new primary, unless they need a full copy. The hold stays
+// well below hold_timeout_ms, so that a write gets Redis's own answer in the end.
+constexpr uint64_t kReconnectMs = 3000;
 
 // WATCH is held in the place of its transaction, which is tied to WATCH's connection and cannot
 // wait for a retry.
@@ -53,7 +58,9 @@ void NewPrimaries::begin_hold(Server& server) {
   server.promotion.unseen = false;
   if (!shards_.servers().writes_need_replicas()) return;
   if (worker.now_ms() < server.promotion.hold_until_ms) return;
-  server.promotion.hold_until_ms = worker.now_ms() + worker.settings().hold.timeout_ms / 2;
+  const uint64_t timeout_ms = worker.settings().hold.timeout_ms;
+  server.promotion.hold_until_ms =
+      worker.now_ms() + std::clamp(kReconnectMs, timeout_ms / 10, timeout_ms / 2);
 }
 
 void NewPrimaries::ask(Server& server) {

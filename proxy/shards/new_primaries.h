@@ -2,8 +2,8 @@
 // min-replicas-to-write asks for. Until then, it would refuse them with -NOREPLICAS. README.md says
 // why such writes are held instead of repeated.
 //
-// The hold ends half of hold_timeout_ms after the promotion at the latest. Nothing is held unless a
-// server of the cluster has that setting. Owned by one worker.
+// The hold ends a few seconds after the promotion at the latest. Nothing is held unless a server of
+// the cluster has that setting. Owned by one worker.
 #pragma once
 
 #include <string_view>
