@@ -92,12 +92,10 @@ std::string SeenChange::known_words() const {
         to, bytes);
   }
   if (heir_continues() || former_.info.replid.empty() || !heir_.full) return {};
-  return fmt::format("{} began with {} and {}, and the primary had {} before", to,
-                     count_of_keys(heir_.keys),
-                     record_.kind == Kind::kRestart && heir_.appends
-                         ? "an AOF"
-                         : "a replication id that does not show where it continues",
-                     count_of_keys(former_.info.keys));
+  const bool from_aof = record_.kind == Kind::kRestart && heir_.appends;
+  return fmt::format("{} {}; it had {} at its first poll, against {} before", to,
+                     from_aof ? "has loaded its AOF" : "shows an unrelated replication id",
+                     count_of_keys(heir_.keys), former_.info.keys);
 }
 
 // Returns why no proof has been found, or "" if known_words() says that.

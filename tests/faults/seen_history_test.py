@@ -1,6 +1,6 @@
 """Tests `azimuth history` in follow mode and in front of a Redis Cluster, where a node records what it has seen."""
 
-# load: 30 s, 25 % of a core
+# load: 30 s, 10 % of a core
 # checks: release
 import json
 import os
@@ -10,12 +10,12 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
-import harness
-from followed import NAME, Follower, Sentinel, ask, group, info, wait_in_sync
-from harness import Stage, only_azimuth, wait_until
-from node import get_page
-from redis_cluster import SLOTS, RedisCluster
-from sharded import Sharded
+import harness  # noqa: E402
+from followed import NAME, Follower, Sentinel, ask, group, info, wait_in_sync  # noqa: E402
+from harness import Stage, only_azimuth, wait_until  # noqa: E402
+from node import get_page  # noqa: E402
+from redis_cluster import SLOTS, RedisCluster  # noqa: E402
+from sharded import Sharded  # noqa: E402
 
 Record = dict[str, Any]
 

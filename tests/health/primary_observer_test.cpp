@@ -163,7 +163,7 @@ TEST_CASE_METHOD(Servers, "what only looks like a seen failover without a loss p
   CHECK(record.lacked_bytes == 0);
 }
 
-TEST_CASE_METHOD(Servers, "a seen full copy is not undone by a further failover") {
+TEST_CASE_METHOD(Servers, "a full copy is not hidden by a further failover") {
   promote_h();
   pass();
   p.offset += 100;
@@ -175,7 +175,8 @@ TEST_CASE_METHOD(Servers, "a seen full copy is not undone by a further failover"
   pass();
   REQUIRE(all().size() == 2);
   CHECK(all()[0].fate == Fate::kUnknown);
-  CHECK(all()[1].fate == Fate::kNothingLost);
+  // The copy came after h was last seen to lead, so p may have led in between.
+  CHECK(all()[1].fate == Fate::kPending);
 }
 
 TEST_CASE_METHOD(Servers, "a failover and back between two polls leaves a doubt") {
