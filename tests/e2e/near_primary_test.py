@@ -110,7 +110,8 @@ def a_new_connection_needs_only_one_of_the_two_servers(stage):
 def logins_stay_at_the_home_server_if_users_cannot_be_listed(stage):
     cluster = RedisCluster.shared(replicas=1)
     cluster.everywhere("ACL", "SETUSER", "own", "on", ">pw", *"+cluster +info +role +ping +command".split())
-    site = Sharded(stage, cluster, near=[cluster.primaries[1]], settings=['redis.username="own"', 'redis.password="pw"'])
+    login = ['redis.username="own"', 'redis.password="pw"']
+    site = Sharded(stage, cluster, near=[cluster.primaries[1]], settings=login)
     wait_until(lambda: b"may not run ACL LIST" in site.front.log(), 60, "the refusal is logged")
     expect(port_in(site.connect().cmd("INFO")), cluster.primaries[0].port)
     expect(site.status()["shards"]["troubles"], {})

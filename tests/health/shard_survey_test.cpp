@@ -174,6 +174,24 @@ TEST_CASE("shards: a new server with the first slot does not become the home ser
   CHECK(site.home() == late.home());
 }
 
+TEST_CASE("shards: only an old primary that answers and has slots may be the near primary") {
+  Surveyed site({3});
+  const auto settled = [&site] {
+    std::string ids;
+    for (const ShardServer& each : site.survey.settled_primaries(site.now)) ids += each.id;
+    return ids;
+  };
+  site.common = nodes_line(1, "0-99", 4) + kOtherShards + nodes_line(6, "");
+  site.run(3);
+  CHECK(settled() == "n2n3n1");
+  site.common = nodes_line(5, "0", 7) + nodes_line(1, "1-99", 4) + kOtherShards + nodes_line(6, "");
+  site.odd[2] = "";
+  site.run(10);
+  CHECK(settled() == "n3n1");
+  site.run(3600);
+  CHECK(settled() == "n3n1n5");
+}
+
 TEST_CASE("shards: seeds of two clusters") {
   Surveyed site({1, 9});
   SECTION("at the start, neither is served") {

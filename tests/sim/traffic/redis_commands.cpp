@@ -385,8 +385,9 @@ std::string RedisSession::describe(const Words& words) {
 
 std::string RedisSession::control(const Words& words) {
   // If azimuth does not replicate ACL users in this run, it only compares them between servers with
-  // ACL GETUSER. All servers have the same users, so a fixed reply is enough.
+  // ACL GETUSER or LIST. All servers have the same users, so a fixed reply is enough.
   if (!simulation_.shares_users()) {
+    if (words == Words{"ACL", "LIST"}) return resp::array_head(1) + resp::bulk("user default");
     if (words[0] != "ACL" || words.at(1) != "GETUSER") return unknown(words);
     return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
   }
