@@ -7,8 +7,7 @@
 //     that the cluster last gave it. A client accepted there reaches the primary only through a
 //     connection that logs in afterwards, so that the primary checks the login too.
 //   - In front of a Redis Cluster, "the primary" is the home server, and the topology's near
-//   primary
-//     takes the replica's part.
+//     primary takes the replica's part.
 //
 // While no Redis may judge, the client waits as it does when there is no primary. Owned by one
 // worker.
