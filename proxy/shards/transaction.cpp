@@ -1,5 +1,6 @@
 #include "proxy/shards/transaction.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "proxy/command/handlers.h"
@@ -54,6 +55,11 @@ std::optional<std::vector<std::string_view>> condition_keys(
 std::string aborted_by(std::string_view error) {
   error.remove_prefix(error.starts_with("-ERR ") ? std::string_view("-ERR ").size() : 1);
   return "-EXECABORT Transaction discarded because of: " + std::string(error);
+}
+
+bool has_connection_to(const ClientConnections& connections, const Server& server) {
+  return std::ranges::any_of(connections.own(),
+                             [&](const auto* each) { return &each->server() == &server; });
 }
 
 }  // namespace
@@ -176,18 +182,19 @@ Step Transaction::watch(const Command& command) {
   Call& call = pipeline.make(command.row, slot_of(command.keys[0]), command.request.bytes);
   call.via = Via::kOwn;
   call.writes = false;
-  call.then = [this, key = std::string(command.keys[0]),
-               connections_lost = pipeline.connections().lost()](const Call& last,
-                                                                 std::string_view reply) {
+  call.then = [this, key = std::string(command.keys[0])](const Call& last, std::string_view reply) {
     // If WATCH was lost or refused, disconnect the client, so that a transaction pipelined behind
     // WATCH does not run unguarded.
     if (last.lost) return context_.worker.backend().losses().end(context_.client);
     if (last.refused) context_.worker.clients().close_when_flushed(context_.client);
     if (!reply.starts_with('-')) {
-      if (!watching()) watch_ = {last.server, connections_lost, last.asking};
+      // A connection that ended while WATCH waited for a new primary has watched nothing.
+      ClientConnections& connections = context_.pipeline.connections();
+      if (!watching()) watch_ = {last.server, connections.lost(), last.asking};
       if (!first_key_) first_key_ = key;
-      watch_.scattered = watch_.scattered || watch_.server != last.server;
-      context_.pipeline.connections().keep_own(true);
+      watch_.scattered = watch_.scattered || watch_.server != last.server ||
+                         !has_connection_to(connections, *last.server);
+      connections.keep_own(true);
     }
     context_.pipeline.finish(reply);
   };

@@ -46,7 +46,8 @@ class Transaction {
     Server* server = nullptr;
     uint32_t connections_lost = 0;  // ClientConnections::lost() at the first WATCH.
     bool asking = false;
-    // The watched keys are on two servers, because their slot is migrating.
+    // The watched keys are on two servers, because their slot is migrating. Also set if the
+    // connection ended just after its reply to WATCH.
     bool scattered = false;
   };
 

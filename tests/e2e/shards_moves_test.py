@@ -331,7 +331,7 @@ def promote_without_replicas(shard):
 def i7_writes_are_held_until_a_new_primary_has_its_replicas(stage):
     cluster = RedisCluster.of(stage, shards=1, replicas=1)
     cluster.everywhere("CONFIG", "SET", "min-replicas-to-write", 1)
-    site, hasty = Sharded(stage, cluster, hold_ms=600_000), Sharded(stage, cluster, hold_ms=500)
+    site, hasty = Sharded(stage, cluster, hold_ms=600_000), Sharded(stage, cluster, hold_ms=2000)
     script = "redis.call('publish', 'ran', '') return redis.call('incr', KEYS[1])"
     cluster.primaries[0].do("RPUSH", "jobs", 1)
     cluster.shards[0].wait_in_sync()
