@@ -154,7 +154,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} has lost all keys"
+          summary: "A primary of {{ $labels.job }} has lost all keys"
           description: "A primary has started empty; azimuth history says when. Unless this is a cache, restore a backup."
 
       # A rolling change or upgrade passes through each difference, so these two rules wait long.
