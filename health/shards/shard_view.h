@@ -29,8 +29,8 @@ struct ShardView {
     std::uint64_t epoch = 0;
     bool failed = false;
     std::vector<SlotRange> slots;  // The node's slot ranges, in ascending order.
-    bool suspected = false;  // The server that gave the view gets no answer from this node.
-    bool electable = true;   // false if the node has cluster-replica-no-failover
+    bool suspected = false;        // The server that gave the view gets no answer from this node.
+    bool electable = true;         // false if the node has cluster-replica-no-failover
 
     friend bool operator==(const Node&, const Node&) = default;
   };

@@ -140,7 +140,8 @@ TEST_CASE("near primary: the quickest, if none is in the node's zone") {
   SECTION("a burst of slow polls counts as one") {
     node.run(10);
     for (int i = 0; i < 20; ++i)
-      node.choice.on_poll(node.home.endpoint, seconds(1), node.now + milliseconds(10 * i));
+      node.choice.on_poll(node.home.endpoint, seconds(1),
+                          node.now + milliseconds(std::int64_t{10} * i));
     CHECK(node.run(1) == std::set{kHome});
   }
   SECTION("a slow server is left, and gets no second chance until its successor is slow") {

@@ -90,7 +90,7 @@ bool any_layout_survives(const ShardMap& map, std::size_t shards) {
   Layout layout;
   for (std::size_t i = 0; i < shards; ++i) {
     layout.push_back(everywhere);
-    std::ranges::rotate(everywhere, everywhere.begin() + 1);
+    std::rotate(everywhere.begin(), everywhere.begin() + 1, everywhere.end());
   }
   return survives_all(map_of(layout));
 }

@@ -42,10 +42,10 @@ class ShardWatch final : public Followed {
   ShardCounts& counts_;
   ShardSurvey survey_;
   ShardHistory observers_;
-  Instant history_due_;  // when the observers may next ask for polls
+  Instant history_due_;                               // when the observers may next ask for polls
   PlacementReport placement_ = report_placement({});  // of the published map
-  std::map<std::string, std::string> troubles_;  // each server's problem, as last logged
-  ShardCounts::ByServer counted_;                // the workers' counters at the last round of polls
+  std::map<std::string, std::string> troubles_;       // each server's problem, as last logged
+  ShardCounts::ByServer counted_;  // the workers' counters at the last round of polls
 
   PolledServer::Access access_;
   std::list<PolledServer> polls_;
