@@ -18,6 +18,7 @@ struct ShardLosses {
   std::vector<std::string> lost;      // the primaries that have failed, or do not answer this node
   std::vector<std::string> heirless;  // those of `lost` that have no replica in reach
   std::vector<Endpoint> heirs;        // the best replica of each of the others
+  std::vector<std::string> unsynced;  // those of `heirs` that show no replicated write
   bool confirmed = true;              // The cluster, too, misses each of `lost`.
   const ShardServer* working = nullptr;  // one of the primaries that are not lost
 
@@ -56,6 +57,8 @@ ShardLosses count_shard_losses(const ShardMap& map, const OutageSight& sight) {
     losses.lost.push_back(name);
     if (const ShardServer* const heir = best_heir(shard, sight)) {
       losses.heirs.push_back(heir->endpoint);
+      // A replica without a first copy reports the offset 0 or 1.
+      if (sight(*heir).offset <= 1) losses.unsynced.push_back(to_string(heir->endpoint));
     } else {
       losses.heirless.push_back(name);
     }
@@ -70,9 +73,17 @@ std::string failover_commands(const ShardLosses& losses, std::string_view words)
   return listed(first_few(std::move(commands)));
 }
 
+// redis-cli takes an IPv6 address only without brackets.
 std::string cluster_fix_command(const ShardServer& working, std::string_view option) {
-  return fmt::format("`redis-cli --cluster fix {}{}`", shell_word(to_string(working.endpoint)),
-                     option);
+  const std::string server = fmt::format("{}:{}", working.endpoint.host, working.endpoint.port);
+  return fmt::format("`redis-cli --cluster fix {}{}`", shell_word(server), option);
+}
+
+std::string unsynced_sentence(const ShardLosses& losses) {
+  if (losses.unsynced.empty()) return "";
+  return ". Check DBSIZE first at " + listed(first_few(losses.unsynced)) +
+         ": a replica that shows no replication offset may be empty, and its promotion would then "
+         "erase the shard";
 }
 
 std::string heirless_sentence(const ShardLosses& losses) {
@@ -89,7 +100,7 @@ std::string advice_with_majority(const ShardLosses& losses) {
     advice +=
         ", or wait: Redis elects a replica soon after cluster-node-timeout. If it does not, run " +
         failover_commands(losses, "CLUSTER FAILOVER FORCE") +
-        ", which loses the writes that the replica lacks";
+        ", which loses the writes that the replica lacks" + unsynced_sentence(losses);
   }
   advice += heirless_sentence(losses);
   if (losses.heirs.empty() && losses.confirmed) {
@@ -116,7 +127,7 @@ std::string advice_without_majority(const ShardLosses& losses, bool isolated) {
          failover_commands(losses, "CLUSTER FAILOVER TAKEOVER") +
          ". That loses the writes that the replica lacks. If the old primary is only cut off, its "
          "shard then has two primaries, and the writes of one will be lost" +
-         heirless_sentence(losses);
+         unsynced_sentence(losses) + heirless_sentence(losses);
 }
 
 }  // namespace

@@ -44,6 +44,17 @@ TEST_CASE_METHOD(Outage, "with a majority, FORCE is advised at the replica with 
   CHECK_THAT(advice(), Contains("-p 11 CLUSTER FAILOVER FORCE`"));
 }
 
+TEST_CASE_METHOD(Outage, "a replica that may have no copy is not promoted without a warning") {
+  lose({"10"});
+  polls["11"].offset = 1;
+  CHECK_THAT(advice(), Contains("FORCE") && Contains("Check DBSIZE first at h:11:"));
+  polls["11"].offset = 500;
+  CHECK_THAT(advice(), !Contains("DBSIZE"));
+  map.from_minority = true;
+  lose({"20"});
+  CHECK_THAT(advice(), Contains("TAKEOVER") && Contains("Check DBSIZE first at h:21:"));
+}
+
 TEST_CASE_METHOD(Outage, "a shard without a replica in reach gets no failover") {
   lose({"10", "11", "12"});
   CHECK_THAT(advice(), !Contains("FAILOVER") && Contains("--cluster fix h:30 --cluster-fix-with"));
@@ -80,6 +91,8 @@ TEST_CASE_METHOD(Outage, "primaries that answer this node are not replaced") {
 TEST_CASE_METHOD(Outage, "slots without a server are assigned, not failed over") {
   map.shards[0].slots = {{1, 9}};
   CHECK_THAT(advice(), Catch::StartsWith("run `redis-cli --cluster fix h:30`"));
+  map.shards[2].primary.endpoint = tcp_endpoint("::1", 30);
+  CHECK_THAT(advice(), Catch::StartsWith("run `redis-cli --cluster fix ::1:30`"));
 }
 
 }  // namespace
