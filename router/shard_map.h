@@ -21,6 +21,7 @@ struct ShardServer {
   bool online = true;     // false if the cluster considers the server failed
   bool diverged = false;  // true for a replica that has failed to apply a write (invariant I15)
   bool electable = true;  // false if the server has cluster-replica-no-failover
+  bool linked = true;     // false for a replica that stays without a link to its living primary
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
 };

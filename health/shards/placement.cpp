@@ -10,7 +10,8 @@ namespace azimuth {
 namespace {
 
 bool is_usable_replica(const ShardServer& server) {
-  return server.online && !server.diverged && server.electable && server.endpoint.port != 0;
+  return server.online && server.linked && !server.diverged && server.electable &&
+         server.endpoint.port != 0;
 }
 
 // Plans the steps on a model of the cluster. First every shard gets a second zone, and then the
@@ -225,6 +226,7 @@ struct PlacementCensus {
 void count_server(const ShardServer& server, bool needed, Placement& out, PlacementCensus& census) {
   if (server.endpoint.port == 0 && !server.online) return;  // nobody can start it again
   if (!server.online) out.failed.push_back(server.endpoint);
+  if (server.online && !server.linked) out.unlinked.push_back(server.endpoint);
   if (server.zone.empty()) {
     if (!server.online) census.failed_unplaced.push_back(server.endpoint);
     if (server.online && needed) out.unplaced.push_back(server.endpoint);

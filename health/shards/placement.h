@@ -5,7 +5,8 @@
 // - Over half of the primaries are in other zones, because only primaries vote.
 // - Each shard whose primary is in that zone has a usable replica in another zone.
 //
-// A replica is usable unless it is marked as failed, has diverged, or may not be elected. Pure.
+// A replica is usable unless it is marked as failed, has no link to its primary, has diverged, or
+// may not be elected. Pure.
 #pragma once
 
 #include <cstddef>
@@ -57,6 +58,7 @@ struct Placement {
   std::vector<std::string> zones_down;  // the zones whose servers have all failed
   std::vector<Endpoint> unplaced;       // the servers whose zone is unknown
   std::vector<Endpoint> failed;         // the servers that are marked as failed
+  std::vector<Endpoint> unlinked;       // the other replicas that do not replicate
   std::vector<Step> steps;              // sorted by kind, which is the order to take them in
 
   // The most primaries that a zone may hold, so that the others are a majority.

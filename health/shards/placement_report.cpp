@@ -103,13 +103,23 @@ std::string placement_step_text(const ShardMap& map, const Placement::Step& step
   return "run " + redis_cli_command(step.server, words);
 }
 
-// Returns the steps in words. Bringing failed servers back comes first, because it moves no data.
+// Returns how to make the existing servers usable again, or "" if all are.
+std::string repair_text(const Placement& placement) {
+  std::vector<std::string> repairs;
+  if (!placement.failed.empty())
+    repairs.push_back("bring back " + endpoints_text(placement.failed));
+  if (!placement.unlinked.empty()) {
+    repairs.push_back("wait until " + endpoints_text(placement.unlinked) +
+                      " can replicate, or mend what Redis's log says there");
+  }
+  return repairs.empty() ? "" : joined(repairs, ", ") + ", and run `azimuth status` again";
+}
+
+// Returns the steps in words. Repairs come first, because they move no data.
 std::vector<std::string> placement_steps(const ShardMap& map, const Placement& placement) {
   std::vector<std::string> steps;
-  if (!placement.failed.empty()) {
-    steps.push_back("bring back " + endpoints_text(placement.failed) +
-                    ", and run `azimuth status` again");
-  }
+  if (std::string repair = repair_text(placement); !repair.empty())
+    steps.push_back(std::move(repair));
   for (const Placement::Step& each : placement.steps)
     steps.push_back(placement_step_text(map, each));
   if (placement.steps.empty()) steps.emplace_back("add servers in another zone");
@@ -118,7 +128,7 @@ std::vector<std::string> placement_steps(const ShardMap& map, const Placement& p
 
 std::string placement_advice(const Placement& placement, std::vector<std::string> steps) {
   std::string advice;
-  if (!placement.failed.empty()) {
+  if (!repair_text(placement).empty()) {
     advice = steps.front() + ". If that is not possible, ";
     steps.erase(steps.begin());
   }

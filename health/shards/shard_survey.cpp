@@ -15,6 +15,8 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kRevisitTroubled = seconds(1);
+// A replica whose link is down for less than this is only connecting again, as after a failover.
+constexpr Duration kUnlinkedAfter = seconds(5);
 constexpr Duration kRevisitLeast = seconds(30);
 // A working home server is replaced only after another has been the better choice for this long.
 constexpr Duration kHomeSettles = seconds(5);
@@ -132,7 +134,11 @@ void ShardSurvey::on_info(const Endpoint& asked, std::string_view reply, Instant
   server.divergence.observe(InfoFields(reply), info_value(reply, "role") == "master");
   server.writes_need_replicas = !info_value(reply, "min_slaves_good_slaves").empty();
   server.offset = InfoFields(reply).number("slave_repl_offset");
-  if (server.divergence.found()) server.due = now + kRevisitTroubled;
+  const bool is_down = info_value(reply, "master_link_status") == "down";
+  server.link_down_since =
+      is_down ? std::optional(server.link_down_since.value_or(now)) : std::nullopt;
+  server.unlinked = is_down && now - *server.link_down_since >= kUnlinkedAfter;
+  if (server.divergence.found() || is_down) server.due = now + kRevisitTroubled;
 }
 
 void ShardSurvey::suspect(std::string_view id) {
@@ -322,6 +328,10 @@ ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
     out.address = has_numeric_host(out.endpoint) ? to_string(out.endpoint) : server->reached;
     if (out.zone.empty()) out.zone = server->zone;
     out.diverged = server->divergence.found();
+    // Every replica loses its link when its primary dies, and can still be elected then.
+    const ShardView::Node* const leader = server->unlinked ? view_.find(node.replicates) : nullptr;
+    const Server* const primary = leader != nullptr ? find(*leader) : nullptr;
+    out.linked = primary == nullptr || !primary->well;
     // If the view has no address for the node, its failure flag is meaningless. Use the poll's
     // result.
     if (node.endpoint.port == 0) out.online = server->well;

@@ -90,7 +90,9 @@ class ShardSurvey {
     bool well = false;
     bool silent = false;
     bool writes_need_replicas = false;
-    std::uint64_t offset = 0;  // the replication offset, in bytes
+    std::uint64_t offset = 0;                // the replication offset, in bytes
+    std::optional<Instant> link_down_since;  // when a replica's link was first seen down
+    bool unlinked = false;                   // that link has stayed down for a while
     Divergence divergence;
     std::optional<ShardView> first_view;  // A seed's view, kept until the cluster is chosen.
 

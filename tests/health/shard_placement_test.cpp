@@ -236,6 +236,14 @@ TEST_CASE("a replica that has diverged, or may not be elected, protects no shard
   CHECK_THAT(report_placement(map).finding.text, Contains("zone a") && Contains("zone b"));
 }
 
+TEST_CASE("a replica without a link protects no shard, and is to be mended first") {
+  ShardMap map = map_of({"ab", "bc", "ca"});
+  map.shards[0].replicas[0].linked = false;
+  const PlacementReport report = report_placement(map);
+  CHECK_THAT(report.finding.text, Contains("zone a") && !Contains("zone b"));
+  CHECK_THAT(report.first_step, Contains(to_string(map.shards[0].replicas[0].endpoint)));
+}
+
 TEST_CASE("while a zone is down, the advice is to bring it back") {
   ShardMap map = map_of({"bc", "bcA", "cAb"});
   map.replaced.push_back(server_in('A', 9));

@@ -302,4 +302,23 @@ TEST_CASE("shards: a view that cannot be true is refused") {
 }
 
 }  // namespace
+TEST_CASE("a replica counts as unlinked only after a while, and while its primary answers") {
+  Surveyed cluster;
+  const auto is_linked_after = [&](int rounds, const std::string& status) {
+    for (int i = 0; i < rounds; ++i) {
+      cluster.survey.on_info(tcp_endpoint("10.0.0.1", 4),
+                             "role:slave\r\nmaster_link_status:" + status + "\r\n", cluster.now);
+      cluster.run(1);
+    }
+    return cluster.first().replicas.at(0).linked;
+  };
+  CHECK(is_linked_after(3, "up"));
+  CHECK(is_linked_after(3, "down"));
+  CHECK_FALSE(is_linked_after(3, "down"));
+  CHECK(is_linked_after(1, "up"));
+  CHECK_FALSE(is_linked_after(6, "down"));
+  cluster.odd[1] = "";
+  CHECK(is_linked_after(2, "down"));
+}
+
 }  // namespace azimuth::shard_survey_test
