@@ -15,9 +15,9 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kRevisitTroubled = seconds(1);
+constexpr Duration kRevisitLeast = seconds(30);
 // A replica whose link is down for less than this is only connecting again, as after a failover.
 constexpr Duration kUnlinkedAfter = seconds(5);
-constexpr Duration kRevisitLeast = seconds(30);
 // A working home server is replaced only after another has been the better choice for this long.
 constexpr Duration kHomeSettles = seconds(5);
 // For this long, a newly joined server is the last choice as home server, since it may still lack

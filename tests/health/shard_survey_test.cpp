@@ -301,7 +301,6 @@ TEST_CASE("shards: a view that cannot be true is refused") {
   }
 }
 
-}  // namespace
 TEST_CASE("a replica counts as unlinked only after a while, and while its primary answers") {
   Surveyed cluster;
   const auto is_linked_after = [&](int rounds, const std::string& status) {
@@ -321,4 +320,5 @@ TEST_CASE("a replica counts as unlinked only after a while, and while its primar
   CHECK(is_linked_after(2, "down"));
 }
 
+}  // namespace
 }  // namespace azimuth::shard_survey_test
