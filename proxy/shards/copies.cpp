@@ -24,8 +24,8 @@ constexpr uint64_t kCopiesUnusedMsMax = 2000;
 constexpr uint64_t kAskAgainMs = 50;
 // Replicas acknowledge once a second, so asking the primary more often would show nothing new.
 constexpr uint64_t kAskForWritesEveryMs = 1000;
-// After a failover, how long WAIT waits for evidence that the new primary has all of the former
-// primary's writes.
+// After a failover, how long WAIT or a `quorum` write waits for evidence that the new primary has
+// all of the former primary's writes.
 constexpr uint64_t kOpenVerdictMsMax = 3000;
 
 constexpr std::string_view kWriteUncopied =
@@ -281,14 +281,36 @@ void ReplicaProgressInUse::hold(Account& account, Call& call) {
   ShardReplicaProgress& copies = of(account, *call.server);
   copies.reach_all_replicas();
   copies.want(call.answered_ns);
+  follow_writes(*call.server);
+}
+
+// Handles a held call whose primary was lost or replaced. Once the new primary is known to have the
+// write, as after a planned failover, the call waits for that server's replicas instead. Returns
+// false if the call must fail.
+bool ReplicaProgressInUse::follow_successor(Account& account, Call& call) {
+  using enum WriteFate::Verdict;
+  Server& former = *call.server;
+  if (!call.changes_data() || call.keyless || !former.online || former.unreachable()) return false;
+  const WriteFate::Verdict verdict = former.writes.judge(
+      {call.answered_ns, call.answered_ns}, former.has_slots, account.suspect_ns(former));
+  if (verdict == kOpen) ask_for_writes(former, kProofEveryMsLeast);
+  if (verdict == kMayBeLost) return false;
+  // Unless the server answers as a primary again, the slot map has yet to show the failover.
+  if (former.has_slots) return of(account, former).latest().asked_ns <= account.suspect_ns(former);
+  Server& successor = shards_.servers().all().at(former.shard->primary.id);
+  if (verdict == kOpen || !successor.has_slots)
+    return shards_.worker().now_ms() < former.deposed_ms + kOpenVerdictMsMax;
+  call.server = &successor;
+  return !account.lost_since(successor, call.answered_ns);
 }
 
 bool ReplicaProgressInUse::release(Account& account, ClientRef client, CallList& calls,
                                    Call& call) {
   Worker& worker = shards_.worker();
+  const auto in_doubt = [&] { return account.lost_since(*call.server, call.answered_ns); };
+  const bool lost = in_doubt() && !follow_successor(account, call);
   ShardReplicaProgress& copies = of(account, *call.server);
-  const bool lost = account.lost_since(*call.server, call.answered_ns);
-  if (!lost && copies.all_have(call.answered_ns)) return true;
+  if (!in_doubt() && copies.all_have(call.answered_ns)) return true;
   const uint64_t deadline_ms = call.answered_ns / kNsPerMs + worker.settings().hold.timeout_ms;
   if (!lost && !copies.denied() && worker.now_ms() < deadline_ms) {
     copies.reach_all_replicas();
@@ -495,7 +517,8 @@ bool Proof::take(std::string_view info, const PrimaryOffset& latest, uint64_t no
   if (advanced) proved_ns_ = goal_.asked_ns;
   const uint64_t behind_ns = now_ns - goal_.answered_ns;
   prompt_ = behind_ns <= patience_ns && (advanced || prompt_);
-  const bool unfed = is_unfed(info, latest.lists_silent, (now_ns - back_ns) / kNsPerMs);
+  const uint64_t back_for_ms = back_ns == 0 ? UINT64_MAX : (now_ns - back_ns) / kNsPerMs;
+  const bool unfed = is_unfed(info, latest.lists_silent, back_for_ms);
   unfed_ns_ = unfed ? asked_for_ns_ : 0;
   due_ns_ = advanced || unfed ? 0 : now_ns + std::min(behind_ns / 4, kPollPauseNsMax);
   return advanced || unfed;

@@ -177,6 +177,7 @@ class ReplicaProgressInUse {
  private:
   void on_timer();
   void follow_writes(Server& server);
+  bool follow_successor(Account& account, Call& call);
 
   Shards& shards_;
   // Each pointer also keeps the owning Account alive.

@@ -65,7 +65,6 @@ void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_
   } else if ((server.has_slots && !has_slots) || (!fresh && server.online && !listed.online)) {
     server.deposed_ms = now_ms;
   }
-  if (fresh) server.back_ms = now_ms;
   if (!fresh && has_slots && !server.has_slots) server.promotion.unseen = true;
   static_cast<ShardServer&>(server) = listed;
   server.shard = &shard;

@@ -40,8 +40,8 @@ struct Server : ShardServer {
   uint64_t moved_ms = 0;     // When the server last changed its address.
   uint64_t retry_at_ms = 0;  // The earliest time to connect again; 0 if the last attempt succeeded.
   uint64_t lost_ms = 0;      // When this slot owner stopped serving (lost_shards.h); otherwise 0.
-  // When the server last lost its mark as failed. If this node could not have seen a mark, this is
-  // when it first saw the server, or last got back to the majority of the primaries.
+  // When the server last lost its mark as failed, or this node last got back to the majority of the
+  // primaries, since it may have missed a mark. 0 if neither has happened.
   uint64_t back_ms = 0;
   // The state of the hold on a new primary's writes (new_primaries.h).
   struct Promotion {

@@ -358,6 +358,21 @@ def i7_writes_are_held_until_a_new_primary_has_its_replicas(stage):
 
 
 @only_azimuth
+def a_quorum_write_outlasts_a_planned_failover(stage):
+    cluster = RedisCluster.of(stage, shards=1, replicas=2)
+    client = Sharded(stage, cluster, hold_ms=600_000).connect()
+    heir, slow = cluster.shards[0].replicas
+    expect([client.cmd("AZIMUTH", "DURABILITY", "quorum"), client.cmd("INCR", "a")], ["OK", 1])
+    cluster.shards[0].wait_in_sync()
+    wait_until(lambda: b",offset=0," not in cluster.primaries[0].do("INFO", "replication"), 60, "acknowledgements")
+    slow.freeze()
+    client.send("INCR", "a")
+    wait_until(lambda: cluster.primaries[0].do("GET", "a") == b"2", 60, "the write")
+    heir.do("CLUSTER", "FAILOVER")
+    expect([client.read(), heir.do("GET", "a")], [2, b"2"])
+
+
+@only_azimuth
 @only_plain
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):
     """Simulates a server that knows of a primary's demotion, but not yet of the successor."""

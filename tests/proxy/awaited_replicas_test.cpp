@@ -60,6 +60,8 @@ TEST_CASE("A replica without a mark is awaited however long its link is silent")
   CHECK_FALSE(is_unfed(replica_info(6), true, 5'500));
   // Its primary is only idle.
   CHECK_FALSE(is_unfed(replica_info(10), false, 0));
+  // This node has just started, and the replica has never had a mark.
+  CHECK_FALSE(Proof().take(replica_info(50), {10, 11, "a", 100, 2, true}, 12, 5, 0));
   CHECK_FALSE(is_unfed("", true, 0));
   CHECK_FALSE(is_unfed("-BUSY\r\n", true, 0));
 }
@@ -79,29 +81,29 @@ TEST_CASE("A replica counts as unfed only for writes that ran before it was aske
   const PrimaryOffset first{10, 11, "a", 100, 2, true}, second{20, 21, "a", 200, 2, true};
   Proof proof;
   proof.on_ask(first);
-  CHECK(proof.take(replica_info(9), second, 22, 5));
+  CHECK(proof.take(replica_info(9), second, 22, 5, 1));
   CHECK(proof.unfed_ns() == first.asked_ns);
   CHECK(proof.is_due(second, 22));
 
   proof.on_ask(second);
-  CHECK(proof.take(replica_info(9), second, 23, 5));
+  CHECK(proof.take(replica_info(9), second, 23, 5, 1));
   CHECK(proof.unfed_ns() == second.asked_ns);
   CHECK(proof.proved_ns() == 0);
   CHECK_FALSE(proof.is_due(second, 1000));
 
-  CHECK_FALSE(proof.take(replica_info(0, 50), second, 24, 5));
+  CHECK_FALSE(proof.take(replica_info(0, 50), second, 24, 5, 1));
   CHECK(proof.unfed_ns() == 0);
 }
 
-TEST_CASE("A replica is back when it loses its mark, or when a mark could first have been seen") {
+TEST_CASE("A replica is back when it loses its mark, or when this node is no longer cut off") {
   Servers servers;
   const auto back_after = [&](std::shared_ptr<ShardMap> map, uint64_t now_ms) {
     servers.set_map(std::move(map), now_ms);
     return servers.all().at("replica").back_ms;
   };
-  CHECK(back_after(map_with(true), 10) == 10);
-  CHECK(back_after(map_with(true), 20) == 10);
-  CHECK(back_after(map_with(false), 30) == 10);
+  CHECK(back_after(map_with(true), 10) == 0);
+  CHECK(back_after(map_with(true), 20) == 0);
+  CHECK(back_after(map_with(false), 30) == 0);
   CHECK(back_after(map_with(true), 40) == 40);
   CHECK(back_after(map_with(true, true), 50) == 40);
   CHECK(back_after(map_with(true), 60) == 60);
