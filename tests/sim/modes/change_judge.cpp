@@ -1,6 +1,7 @@
 #include "tests/sim/modes/change_judge.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "tests/sim/simulation.h"
@@ -67,8 +68,26 @@ ChangeJudge::Term* ChangeJudge::latest_term_at(std::size_t machine) {
   return found == terms_.rend() ? nullptr : &*found;
 }
 
+std::size_t ChangeJudge::restarts_shown(const Shown& last) const {
+  std::set<Time> times;
+  for (const Shown& each : shown_) {
+    if (each.proxy == last.proxy && each.at <= last.at && each.record.to == last.record.to &&
+        each.record.kind == history::Kind::kRestart)
+      times.insert(each.at);
+  }
+  return times.size();
+}
+
+std::size_t ChangeJudge::processes_until(const Term& last) const {
+  std::set<std::string> run_ids;
+  for (const Term& each : terms_)
+    if (each.machine == last.machine && each.began <= last.began) run_ids.insert(each.run_id);
+  return run_ids.size();
+}
+
 // A record speaks of the last term of its new primary until then, and of the last term of its
-// former primary before that one.
+// former primary before that one. For a restart, that is the last term of an earlier process,
+// because the node may have missed a failover and a return since.
 std::string ChangeJudge::flaw_of(const Shown& shown) const {
   const auto is_led_by = [&](const std::string& name) {
     return
@@ -76,15 +95,18 @@ std::string ChangeJudge::flaw_of(const Shown& shown) const {
   };
   const auto to = std::find_if(terms_.rbegin(), terms_.rend(), is_led_by(shown.record.to));
   if (to == terms_.rend()) return shown.record.to + " has never led";
-  const auto from = std::find_if(std::next(to), terms_.rend(), is_led_by(shown.record.from));
+  const bool is_restart = shown.record.kind == history::Kind::kRestart;
+  const auto from = std::find_if(std::next(to), terms_.rend(), [&](const Term& each) {
+    return is_led_by(shown.record.from)(each) && !(is_restart && each.run_id == to->run_id);
+  });
   if (from == terms_.rend() || from->shard != to->shard) return "there was no such change";
+  if (is_restart && restarts_shown(shown) >= processes_until(*to))
+    return "the primary has not restarted that often";
   return flaw_of(shown.record, *from, *to);
 }
 
 std::string ChangeJudge::flaw_of(const history::Record& record, const Term& from,
                                  const Term& to) const {
-  if (record.kind == history::Kind::kRestart && from.run_id == to.run_id)
-    return "the primary has not restarted";
   if (record.back.to == history::Back::To::kEmpty && to.began_with.present.any())
     return "the primary began with keys";
   const std::uint64_t kept = to.former_replid == from.replid ? to.first_offset : 0;

@@ -56,6 +56,9 @@ class ChangeJudge {
   };
 
   Term* latest_term_at(std::size_t machine);
+  // How many restarts of that server that node has shown, and how many of its processes have led.
+  std::size_t restarts_shown(const Shown& last) const;
+  std::size_t processes_until(const Term& last) const;
   // Returns why the record is false, or "".
   std::string flaw_of(const Shown& shown) const;
   std::string flaw_of(const history::Record& record, const Term& from, const Term& to) const;
