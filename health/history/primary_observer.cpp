@@ -131,7 +131,10 @@ void PrimaryObserver::begin_change(Kind kind, const Polled& chosen, Instant now,
                 .to = chosen.server.name,
                 .slots = slots_};
   describe_change(record, term_->silent_since.has_value());
-  if (term_->silent_since && term_->silence_is_timely && chosen.began_is_timely &&
+  // A node that is cut off just after a restart must not count that time as the primary's pause.
+  const bool is_late =
+      kind == Kind::kRestart && now - chosen.began->asked_at > serves_after_ + kTimelyPollGap;
+  if (term_->silent_since && term_->silence_is_timely && chosen.began_is_timely && !is_late &&
       kind != Kind::kReelection)
     record.pause_ms = ms_until(now, term_->answered_at);
 
