@@ -422,6 +422,7 @@ void ShardConnection::give_up(std::string_view why) {
   if (has_written_ || via_ == Via::kQuestions) server_.writes.on_break(monotonic_ns());
   ++server_.counts.losses;
   shards_.doubt_map();
+  if (ready() && has_calls()) io_.wire()->give_up();  // so that no write arrives late
   close();
 }
 

@@ -110,6 +110,32 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_write_that_was_given_up_cannot_arrive_later(stage: Stage) -> None:
+    """The kernel goes on resending what a closed socket holds. After a cut, that write could undo newer ones."""
+    size = 5000
+
+    def is_under_way(port: int) -> bool:
+        listed = subprocess.check_output(["ss", "-Htn", "state", "all", "dst", f"{FAR}:{port}"], text=True, timeout=20)
+        return any(int(row.split()[2]) >= size for row in listed.splitlines())
+
+    with own_network():
+        old = stage.redis(*OPEN, "--repl-diskless-sync-delay", "0", host=FAR)
+        heir = stage.redis("--replicaof", FAR, str(old.port))
+        front = Follower(stage, [old, heir])
+        writer = front.client()
+        assert writer.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", "k", "v"]) == ["OK", "OK"]
+        writer = front.client()
+        assert writer.cmd("SET", "k", "v") == "OK"
+        drop(f"tcp dport {old.port}")
+        writer.send("SET", "k", "x" * size)
+        wait_until(lambda: is_under_way(old.port), what="the write is sent")
+        with heir.connect() as direct:
+            assert direct.cmd("REPLICAOF", "NO", "ONE") == "OK"
+        assert reply_or_disconnect(writer) == DISCONNECTED
+        assert not is_under_way(old.port)
+
+
+@only_azimuth
 def a_frozen_redis_with_full_buffers_keeps_its_connections(stage: Stage) -> None:
     count = 100
     with own_network():

@@ -68,6 +68,9 @@ void Upstream::lost(std::string_view why, bool planned) {
     if (loss_logged_)
       log_event(level, "upstream_lost", {{"reason", why}, {"outstanding", queue_.size()}});
   }
+  // After a mere close, the kernel would go on resending these requests, and a write could run
+  // long after its client's later ones.
+  if (was_ready && !queue_.empty() && io_.wire() != nullptr) io_.wire()->give_up();
   disconnect();
   if (!backend_.holding()) release();  // a far node's hold ends with its stream
   backend_.scripts().doubt_all();      // before anything is queued again

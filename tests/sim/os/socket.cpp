@@ -121,6 +121,16 @@ void Socket::hang_up() {
   if (other && connected()) other->expect({Segment::Kind::kEnd});
 }
 
+void Socket::abort() {
+  if (const std::shared_ptr<Socket> other = peer_.lock(); other && connected()) {
+    tcp_.network.open(local_.machine, remote_.machine) ? other->expect({Segment::Kind::kReset})
+                                                       : other->break_off(Segment::Kind::kReset, 0);
+  }
+  error_ = ECONNRESET;
+  state_ = State::kReset;
+  changed();
+}
+
 void Socket::spare() {
   for (const std::shared_ptr<Socket>& end : {shared_from_this(), peer_.lock()}) {
     if (!end) continue;

@@ -49,6 +49,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   void close() override;
   // Sends a FIN and goes on reading, like shutdown() with SHUT_WR.
   void hang_up();
+  // Resets the connection, like connect() with AF_UNSPEC. Bytes that a cut holds up never arrive.
+  void abort();
 
   // Whether the peer's program has read all that was written here.
   bool is_read() const {

@@ -78,6 +78,10 @@ int __wrap_socket(int, int type, int) {
 }
 
 int __wrap_connect(int fd, const sockaddr_in* to, socklen_t) {
+  if (to->sin_family == AF_UNSPEC) {
+    caller().file<Socket>(fd)->abort();
+    return 0;
+  }
   if (to->sin_family != AF_INET) return as_libc(-EAFNOSUPPORT);
   // Connecting a UDP socket need not do anything here, because azimuth does so only to ask for the
   // MTU.
