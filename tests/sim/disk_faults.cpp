@@ -69,6 +69,7 @@ void Faults::put_back_disk(std::size_t machine, const Image& image, Time down) {
   world_.node(machine).set_files(image.node);
   world_.server(machine).set_disk(image.redis);
   world_.checker.on_disk_put_back(machine);
+  world_.values.on_disk_put_back(machine);
 }
 
 void Faults::put_back_redis_files(std::size_t machine, const Image& image, Time down) {

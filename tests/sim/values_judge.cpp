@@ -63,6 +63,13 @@ void ValuesJudge::on_turn(std::size_t machine) {
   newest_ = node.values();
 }
 
+// The only voter is a majority by itself, so nobody else need have its later changes.
+void ValuesJudge::on_disk_put_back(std::size_t machine) {
+  const GroupState* const disk = world_.node(machine).on_disk();
+  has_lost_only_copy_ |=
+      disk != nullptr && disk->electorate.voters == std::vector{world_.name_of(machine)};
+}
+
 // A change with an uncertain answer may take effect after that answer, and so after later changes.
 void ValuesJudge::note_late_changes(const ClusterValues& values) {
   const Time now = world_.scheduler.now();
@@ -89,7 +96,7 @@ void ValuesJudge::check_shown() {
 
 // The survivors of a lost region, like voters that have lost their disks, may lack any change.
 bool ValuesJudge::has_given_up() const {
-  return has_lost_region_ || world_.checker.majority_forgot();
+  return has_lost_region_ || has_lost_only_copy_ || world_.checker.majority_forgot();
 }
 
 // Returns each value that the cluster may have had for `key` from `since` until now.

@@ -43,6 +43,8 @@ class ValuesJudge {
   std::size_t asked() const { return changes_.size(); }
   // Call after each turn of that node's control thread.
   void on_turn(std::size_t machine);
+  // Call once that machine's disk has been put back in time.
+  void on_disk_put_back(std::size_t machine);
 
   // A client of `machine` that has chosen no durability has got the acknowledgement of a write that
   // it sent at `asked`. Returns whether that must have been a `quorum` write.
@@ -86,7 +88,7 @@ class ValuesJudge {
   std::map<std::pair<std::string, std::string>, std::size_t> shown_;
   config::RecordVersion newest_version_;
   ClusterValues newest_;
-  bool has_lost_region_ = false;
+  bool has_lost_region_ = false, has_lost_only_copy_ = false;
   std::map<std::size_t, std::uint64_t> judged_;  // by the client's machine
 };
 
