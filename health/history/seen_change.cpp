@@ -132,8 +132,9 @@ Record SeenChange::record() const {
   record.lacked_bytes = lacked_bytes();
   if (started_empty()) {
     record.back.to = Back::To::kEmpty;
-    record.outcome = fmt::format("{} started empty, although the primary had {} at its last poll",
-                                 record.to, count_of_keys(former_.info.keys));
+    record.outcome = fmt::format(
+        "writes may be lost: {} started empty, although the primary had {} at its last poll",
+        record.to, count_of_keys(former_.info.keys));
     return record;
   }
   record.outcome = is_pending() ? "not known yet, writes may be lost" : "writes may be lost";
