@@ -92,7 +92,9 @@ void attach(const AofRead& read, std::vector<Succession>& changes) {
     if (term.primary != read.member) continue;
     const bool has_its_tail = std::ranges::count(change.tails, read.key(), &Tail::key) != 0;
     const bool is_its_file = term.lineage == lineage_of(read.merge_id) && !change.same_process();
-    if (read.has_tail ? has_its_tail : is_its_file) change.aof = read;
+    // After a term that is not on record, the file may have been compared with that term's data.
+    const bool is_its_reading = !read.exact || change.in_split() || change.is_direct();
+    if (read.has_tail ? has_its_tail : is_its_file && is_its_reading) change.aof = read;
   }
 }
 

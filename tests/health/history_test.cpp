@@ -206,6 +206,13 @@ TEST_CASE_METHOD(Failover, "history: any gap in the proof rules out `nothing los
   CHECK(last().fate != Fate::kNothingLost);
 }
 
+TEST_CASE_METHOD(Ordinary, "history: an AOF without a tail speaks only of a direct successor") {
+  const bool has_missed_a_term = GENERATE(false, true);
+  if (has_missed_a_term) began.term.epoch = kSecondEra + 1;
+  state(began, read);
+  CHECK(last().aof == (has_missed_a_term ? Aof::kNone : Aof::kExact));
+}
+
 TEST_CASE_METHOD(Ordinary, "history: an election tells at once what it has kept, and what not") {
   state(began);
   CHECK(last().fate == Fate::kPending);
