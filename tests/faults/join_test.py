@@ -362,7 +362,7 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         assert "Voters: a." in said and "differs from what a is running with" in said, said
         a.reload()
         b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
-        assert "admin.password" not in b.run("azimuth", "doctor")
+        wait_until(lambda: "admin.password" not in b.run("azimuth", "doctor"), what="b hears of the reload")
         # Once an operator has chosen the primary's region, a member that joins in another region gets no vote. So
         # `join` must finish without waiting for the new member to become a voter.
         a.run("azimuth", "region", "move", "eu")
