@@ -1,9 +1,10 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(azimuth VERSION 0.7.0 LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and the scan would preprocess every unit twice
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release CACHE STRING "" FORCE)
@@ -24,10 +25,10 @@ function(azimuth_needs condition what)
   endif()
 endfunction()
 
-set(oldest_GNU 12)
-set(oldest_Clang 14)
+set(oldest_GNU 16)
+set(oldest_Clang 22)
 if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${oldest_${CMAKE_CXX_COMPILER_ID}}")
-  azimuth_needs(FALSE "GCC 12 or clang 14 or later, not ${CMAKE_CXX_COMPILER_VERSION}: install one, and name it in CXX")
+  azimuth_needs(FALSE "GCC 16 or clang 22 or later, not ${CMAKE_CXX_COMPILER_VERSION}: install one, and name it in CXX")
 endif()
 
 # No more compilers run at once than there is free memory for. Nothing else depends on it: the flags stay the same.
@@ -67,7 +68,6 @@ pkg_check_modules(UV QUIET IMPORTED_TARGET libuv>=1.44)
 pkg_check_modules(URING QUIET IMPORTED_TARGET liburing>=2.3)
 pkg_check_modules(HIREDIS QUIET IMPORTED_TARGET hiredis>=0.14)
 pkg_check_modules(ZSTD QUIET IMPORTED_TARGET libzstd>=1.5)
-pkg_check_modules(FMT QUIET fmt>=9)
 find_path(TOMLPP_INCLUDE_DIR toml++/toml.h)  # its target would link the shared library
 find_path(LLHTTP_INCLUDE_DIR llhttp.h)
 if(LLHTTP_INCLUDE_DIR)
@@ -86,15 +86,11 @@ azimuth_needs(UV_FOUND "libuv 1.44 or later ${way_out}")
 azimuth_needs(URING_FOUND "liburing 2.3 or later ${way_out}")
 azimuth_needs(HIREDIS_FOUND "hiredis 0.14 or later ${way_out}")
 azimuth_needs(ZSTD_FOUND "zstd 1.5 or later ${way_out}")
-azimuth_needs(FMT_FOUND "libfmt 9 or later ${way_out}")
 azimuth_needs(HTTP_PARSER_LIBRARY "llhttp or http-parser ${way_out}")
 
 add_library(azimuth_flags INTERFACE)
 target_include_directories(azimuth_flags INTERFACE ${PROJECT_SOURCE_DIR})
 target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_VERSION="${PROJECT_VERSION}")
-# Only libfmt's headers are used, because Debian 12 has no static library of it for the release's binary.
-target_compile_definitions(azimuth_flags INTERFACE FMT_HEADER_ONLY)
-target_include_directories(azimuth_flags SYSTEM INTERFACE ${FMT_INCLUDE_DIRS})
 # No object names the clone's path, so ccache can reuse it in another clone.
 target_compile_options(azimuth_flags INTERFACE -ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # the other builds have the same warnings, which take a tenth of the time
@@ -110,6 +106,10 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   if(AZIMUTH_SANITIZE STREQUAL "address,undefined")  # the tests start thousands of processes, which start and run faster so
     target_link_options(azimuth_flags INTERFACE -static-libasan -static-libubsan -no-pie)
   endif()
+endif()
+# A system's own libstdc++ is often older than the compiler's, so the binary and its package must not depend on it.
+if(NOT AZIMUTH_SANITIZE AND NOT AZIMUTH_FUZZ)
+  target_link_options(azimuth_flags INTERFACE -static-libstdc++ -static-libgcc)
 endif()
 if(AZIMUTH_DEV)
   target_compile_options(azimuth_flags INTERFACE -Werror)

@@ -1,9 +1,8 @@
 #include "conf/since.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 #include <array>
+#include <format>
 #include <optional>
 
 #include "conf/letters.h"
@@ -54,7 +53,7 @@ std::string utc_time_text(std::int64_t unix_s) {
   std::int64_t year = 1970 + day / 365, month = 12;
   while (first_day_of(year, 1) > day) --year;
   while (first_day_of(year, month) > day) --month;
-  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z", year, month,
+  return std::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z", year, month,
                      day - first_day_of(year, month) + 1, unix_s / 3600 % 24, unix_s / 60 % 60,
                      unix_s % 60);
 }
@@ -167,7 +166,7 @@ Result<ParsedTime> moment_of(std::string_view typed, std::int64_t now_unix_s) {
   if (!text.empty() && text.find_first_not_of(kDecimalDigits) == text.npos) {
     if (const std::optional<ParsedTime> moment = numbered_moment(text)) return *moment;
     return refused(
-        fmt::format("is ambiguous: add a unit, as in {0}m, {0}h or {0}d, or write a "
+        std::format("is ambiguous: add a unit, as in {0}m, {0}h or {0}d, or write a "
                     "time such as 2027-01-02T03:00",
                     text.size() <= 6 ? text : "24"));
   }

@@ -1,11 +1,10 @@
 #include "conf/units.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 #include <array>
 #include <charconv>
 #include <cmath>
+#include <format>
 #include <string>
 
 #include "conf/letters.h"
@@ -108,12 +107,12 @@ std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_v
 std::string size_text(std::uint64_t bytes, SizeStyle style) {
   constexpr std::array kSymbols = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
   const bool is_long = style == SizeStyle::kLong;
-  if (is_long && bytes < kKiB) return fmt::format("{} bytes", bytes);
+  if (is_long && bytes < kKiB) return std::format("{} bytes", bytes);
   auto size = static_cast<double>(bytes);
   std::size_t unit = 0;
   for (; size >= (is_long ? 1024 : 999.5); ++unit) size /= 1024;
   const bool has_decimal = is_long || (size < 9.95 && size != std::floor(size));
-  return fmt::format("{:.{}f} {}", size, has_decimal ? 1 : 0, kSymbols[unit]);
+  return std::format("{:.{}f} {}", size, has_decimal ? 1 : 0, kSymbols[unit]);
 }
 
 }  // namespace azimuth

@@ -7,7 +7,7 @@
 
 # The libraries that the binary links, and those that are headers only.
 AZIMUTH_LINKED_PACKAGES="libuv1-dev liburing-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev"
-AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev libfmt-dev"
+AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev"
 
 # To compile the binary.
 AZIMUTH_BUILD_PACKAGES="g++ cmake ninja-build pkgconf|pkg-config $AZIMUTH_LINKED_PACKAGES $AZIMUTH_HEADER_PACKAGES"
@@ -40,13 +40,15 @@ if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
 fi
 # To drop single connections without a word, in a network namespace.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES nftables"
+# To build the last release, for the upgrade tests.
+AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES libfmt-dev"
 # For disks that lose their power.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES e2fsprogs"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 
 # What the checks use besides: clang for libFuzzer, the linters, spin for tests/model, and ccache.
-AZIMUTH_CHECK_PACKAGES="ccache clang libclang-rt-dev clang-format clang-tidy python3-flake8 mypy shellcheck spin"
+AZIMUTH_CHECK_PACKAGES="ccache clang-22 libclang-rt-22-dev clang-format-22 clang-tidy-22 python3-flake8 mypy shellcheck spin"
 # For tests/packaging: manifests, a bare root file system, the image, the manual page, systemd-analyze.
 AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
 # To push a release to a registry on loopback, and to pull it back.

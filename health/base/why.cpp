@@ -1,11 +1,11 @@
 #include "health/base/why.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 #include <array>
+#include <format>
 
 #include "conf/names.h"
+#include "conf/result.h"
 #include "conf/text.h"
 #include "health/base/wire.h"
 
@@ -76,19 +76,39 @@ std::string item_or_empty(const std::vector<std::string>& items, std::size_t ind
   return index < items.size() ? items[index] : std::string();
 }
 
+struct Blank {
+  std::string_view name;
+  std::string text;
+};
+
+// Replaces each {name} in `sentence`. std::format has no named arguments.
+std::string filled_in(std::string_view sentence, std::initializer_list<Blank> blanks) {
+  std::string out;
+  for (std::size_t open = 0; (open = sentence.find('{')) != std::string_view::npos;) {
+    const std::size_t close = sentence.find('}', open);
+    const auto* const blank =
+        std::ranges::find(blanks, sentence.substr(open + 1, close - open - 1), &Blank::name);
+    AZIMUTH_CHECK(close != std::string_view::npos && blank != blanks.end());
+    out.append(sentence.substr(0, open)).append(blank->text);
+    sentence.remove_prefix(close + 1);
+  }
+  return out.append(sentence);
+}
+
 std::string punctuated_advice(const Why& why, Spelling spelling) {
   const bool in_shell = spelling == Spelling::kShell;
   if (why.written && !why.written->advice.empty())
     return in_shell ? why.written->shell_advice : why.written->advice;
   // `region lost` is the former name of the command `member lost`, and still works. The sentence in
   // /status keeps the former name, because users' scripts match that sentence.
-  const std::string_view lost = in_shell ? "member lost" : "region lost";
+  const char* const lost = in_shell ? "member lost" : "region lost";
   std::string advice =
-      fmt::format(fmt::runtime(remedy_sentence(why.remedy)),
-                  force_command(item_or_empty(why.candidates, 0), spelling),
-                  force_command(item_or_empty(why.candidates, 1), spelling),
-                  fmt::arg("nodes", joined(why.nodes, " ")), fmt::arg("lost", lost),
-                  fmt::arg("risk", "; force may lose acknowledged writes, even quorum ones"));
+      filled_in(remedy_sentence(why.remedy),
+                {{"0", force_command(item_or_empty(why.candidates, 0), spelling)},
+                 {"1", force_command(item_or_empty(why.candidates, 1), spelling)},
+                 {"nodes", joined(why.nodes, " ")},
+                 {"lost", lost},
+                 {"risk", "; force may lose acknowledged writes, even quorum ones"}});
   if (in_shell && why.advises_force() && why.candidates.empty()) advice += kHowToChoose;
   return advice;
 }
@@ -111,11 +131,11 @@ std::optional<WhyCode> reason_named(std::string_view code) {
 
 std::string force_command(const std::string& node, Spelling spelling) {
   if (spelling == Spelling::kRedis)
-    return fmt::format("{} {}", kForceCommand, node.empty() ? "<node>" : node);
+    return std::format("{} {}", kForceCommand, node.empty() ? "<node>" : node);
   // Operators copy shell commands as printed. So without a node, describe the action in words
   // instead of showing a command with a placeholder.
   if (node.empty()) return "a forced election of a member";
-  return fmt::format("`azimuth elect --force {}`", node);
+  return std::format("`azimuth elect --force {}`", node);
 }
 
 bool Why::advises_force() const {
@@ -133,9 +153,10 @@ Why Why::advising(Remedy other, std::vector<std::string> to_force) const {
 std::string Why::fact() const {
   const std::string source = told_by.empty() ? "" : told_by + " says: ";
   if (written) return source + written->fact;
-  return source + fmt::format(fmt::runtime(name_of(kReasonSentences, code)),
-                              item_or_empty(details, 0), item_or_empty(details, 1),
-                              item_or_empty(details, 2), fmt::arg("nodes", listed(nodes)));
+  return source + filled_in(name_of(kReasonSentences, code), {{"0", item_or_empty(details, 0)},
+                                                              {"1", item_or_empty(details, 1)},
+                                                              {"2", item_or_empty(details, 2)},
+                                                              {"nodes", listed(nodes)}});
 }
 
 std::string Why::advice(Spelling spelling) const {

@@ -1,8 +1,7 @@
 #include "health/config/values_check.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <vector>
 
 #include "conf/cluster_values.h"
@@ -43,9 +42,9 @@ std::string why_too_few_copies(const Sight& sight, const char* requests) {
   const auto copies = static_cast<std::size_t>(std::ranges::count_if(sight.peers, is_copy)) + 1;
   if (copies >= sight.view.quorum_copies) return {};
   const NodeIds behind = members_behind(sight);
-  return fmt::format("{} would fail now: they need {} copies, and only {} in sync. {}", requests,
+  return std::format("{} would fail now: they need {} copies, and only {} in sync. {}", requests,
                      sight.view.quorum_copies,
-                     copies == 1 ? "the primary's is" : fmt::format("{} are", copies),
+                     copies == 1 ? "the primary's is" : std::format("{} are", copies),
                      behind.empty() ? "Try again when `azimuth status` shows enough in sync"
                                     : "Bring " + joined(behind) + " back in sync first");
 }

@@ -1,9 +1,8 @@
 #include "health/history/outcome.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 #include <array>
+#include <format>
 #include <string>
 #include <string_view>
 
@@ -97,7 +96,7 @@ std::string judge_aof(const Succession& change, Record& record) {
     has_counts = has_counts || (tail.merged | tail.superseded | tail.set_aside) != 0;
   }
   record.aof = Aof::kExact;
-  return fmt::format("the AOF of {} holds no {}write that the data lacks", read.member,
+  return std::format("the AOF of {} holds no {}write that the data lacks", read.member,
                      has_counts ? "other " : "");
 }
 
@@ -157,14 +156,14 @@ Doubt doubt_about(const Succession& change, const FactSet& facts, const Record& 
 }
 
 std::string time_of_day(std::int64_t unix_s) {
-  return fmt::format("{:02}:{:02}:{:02}", unix_s / 3600 % 24, unix_s / 60 % 60, unix_s % 60);
+  return std::format("{:02}:{:02}:{:02}", unix_s / 3600 % 24, unix_s / 60 % 60, unix_s % 60);
 }
 
 // All numbers are rounded outwards, so that the words stay a bound.
 std::string span_in_words(const Span& span) {
   const std::uint64_t tenths = (span.ms + 99) / 100;
   const std::int64_t end_ms = span.from_unix_ms + static_cast<std::int64_t>(span.ms);
-  return fmt::format(" (at most {}.{} s, between {} and {} UTC)", tenths / 10, tenths % 10,
+  return std::format(" (at most {}.{} s, between {} and {} UTC)", tenths / 10, tenths % 10,
                      time_of_day(span.from_unix_ms / 1000), time_of_day((end_ms + 999) / 1000));
 }
 

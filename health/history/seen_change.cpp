@@ -1,8 +1,7 @@
 #include "health/history/seen_change.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <utility>
 
 namespace azimuth::history {
@@ -87,13 +86,13 @@ bool SeenChange::started_empty() const {
 std::string SeenChange::known_words() const {
   const std::string& to = record_.to;
   if (const std::uint64_t bytes = lacked_bytes(); bytes != 0) {
-    return fmt::format(
+    return std::format(
         "{} began without at least {} bytes of the replication stream, which also carries pings",
         to, bytes);
   }
   if (heir_continues() || former_.info.replid.empty() || !heir_.full) return {};
   const bool from_aof = record_.kind == Kind::kRestart && heir_.appends;
-  return fmt::format("{} {}; it had {} at its first poll, against {} before", to,
+  return std::format("{} {}; it had {} at its first poll, against {} before", to,
                      from_aof ? "has loaded its AOF" : "shows an unrelated replication id",
                      count_of_keys(heir_.keys), former_.info.keys);
 }
@@ -115,7 +114,7 @@ std::string SeenChange::doubt_words() const {
     case Former::kContinues:
       break;
   }
-  return fmt::format("{} had every write of {}, but {} may have been the primary in between", to,
+  return std::format("{} had every write of {}, but {} may have been the primary in between", to,
                      from, others_.begin()->second);
 }
 
@@ -124,7 +123,7 @@ Record SeenChange::record() const {
   if (is_proven()) {
     record.fate = Fate::kNothingLost;
     record.quorum_kept = true;
-    record.outcome = fmt::format("nothing lost: {} kept running, and had no write that {} lacked",
+    record.outcome = std::format("nothing lost: {} kept running, and had no write that {} lacked",
                                  record.from, record.to);
     return record;
   }
@@ -132,7 +131,7 @@ Record SeenChange::record() const {
   record.lacked_bytes = lacked_bytes();
   if (started_empty()) {
     record.back.to = Back::To::kEmpty;
-    record.outcome = fmt::format(
+    record.outcome = std::format(
         "writes may be lost: {} started empty, although the primary had {} at its last poll",
         record.to, count_of_keys(former_.info.keys));
     return record;

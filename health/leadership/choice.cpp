@@ -2,9 +2,8 @@
 // rank the members, and look for an objection to the best one.
 #include "health/leadership/choice.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <functional>
 #include <iterator>
 #include <tuple>
@@ -482,10 +481,10 @@ Choice await(const Contest& c, const Entrants& absent) {
   const Names broken =
       entrant_names(voters_where(c, [](const Entrant& one) { return obeys(one) && !one.intact; }));
   std::string others;
-  if (!broken.empty()) others += fmt::format("; the Redis of {} has restarted", listed(broken));
-  if (!unseen.empty()) others += fmt::format("; the Redis of {} does not answer", listed(unseen));
+  if (!broken.empty()) others += std::format("; the Redis of {} has restarted", listed(broken));
+  if (!unseen.empty()) others += std::format("; the Redis of {} does not answer", listed(unseen));
   if (!disobedient.empty())
-    others += fmt::format("; the Redis of {} cannot be controlled", with_troubles(disobedient));
+    others += std::format("; the Redis of {} cannot be controlled", with_troubles(disobedient));
   return nobody({WhyCode::kAwaitsData, missing, {others}, Remedy::kForceWithoutAbsent, named},
                 without);
 }
@@ -508,7 +507,7 @@ Choice refuse_stale(const Contest& c, const Entrants& absent) {
   if (const Why doubt = doubt_about(c); !doubt.empty()) return nobody(doubt);
   const std::uint64_t lag = behind(c, c.best->at_least);
   const std::string bytes =
-      lag > kStaleLagBytes ? std::to_string(lag) : fmt::format("over {}", kStaleLagBytes);
+      lag > kStaleLagBytes ? std::to_string(lag) : std::format("over {}", kStaleLagBytes);
   Why why{WhyCode::kBestLags, to_await(absent), {c.best->node, bytes}};
   if (const std::string_view lack = known_lack(c); !lack.empty() && !lacks_many_bytes(c, *c.best))
     why = {WhyCode::kBestStale, to_await(absent), {c.best->node, std::string(lack)}};
@@ -541,7 +540,7 @@ Choice choose_by_data(Question question) {
   choice.absent = entrant_names(absent);
   choice.stake = stake;
   if (const std::string_view lack = known_lack(c); !lack.empty() && !c.whole)
-    choice.lack = fmt::format("; {} lacks {}", c.best->node, lack);
+    choice.lack = std::format("; {} lacks {}", c.best->node, lack);
   return choice;
 }
 

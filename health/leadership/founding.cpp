@@ -1,7 +1,7 @@
 // Decides when a new cluster holds its first election, and which nodes vote in it.
-#include <fmt/core.h>
 
 #include <algorithm>
+#include <format>
 #include <utility>
 
 #include "conf/limits.h"
@@ -47,13 +47,13 @@ bool is_new_non_voter(const Core& core, const Core::Peer& peer) {
 Why wait_for_founders(std::size_t present, std::size_t expected, const Names& witnesses,
                       const Names& new_non_voters) {
   const std::size_t more = expected - present;
-  const std::string lacking = fmt::format("{} more member{}", more, more == 1 ? "" : "s");
+  const std::string lacking = std::format("{} more member{}", more, more == 1 ? "" : "s");
   Why why{WhyCode::kAwaitsFounders, {}, {lacking, std::to_string(expected)}};
   if (!new_non_voters.empty()) {
     why.details.push_back("; a non-voting member counts after a few seconds: " +
                           listed(new_non_voters));
   } else if (!witnesses.empty()) {
-    why.details.push_back(fmt::format(", and counts members alone; {} {}", listed(witnesses),
+    why.details.push_back(std::format(", and counts members alone; {} {}", listed(witnesses),
                                       witnesses.size() == 1 ? "is a witness" : "are witnesses"));
   }
   return why;

@@ -1,9 +1,8 @@
 #include "health/operations/findings.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 #include <cstdlib>
+#include <format>
 #include <utility>
 
 #include "conf/endpoint.h"
@@ -306,7 +305,7 @@ Finding secret_fails(const std::string& address, const std::string& fault) {
 
 Finding writes_fail(const std::string& address, const RedisTrouble& why) {
   return problem_of("writes_fail", address,
-                    fmt::format("Redis at {} takes no writes: {}", address, why.fact),
+                    std::format("Redis at {} takes no writes: {}", address, why.fact),
                     advice_or_log(why));
 }
 

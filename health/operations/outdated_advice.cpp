@@ -1,8 +1,7 @@
 #include "health/operations/outdated_advice.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <string>
 #include <vector>
 
@@ -30,7 +29,7 @@ std::optional<Finding> lazy_eviction_finding(const RedisSight& sight, std::strin
   const ServerRelease release = sight.state.release();
   const bool is_default = release.kind == ServerRelease::Kind::kValkey && release.major >= 8;
   if (value != "yes" || is_default) return std::nullopt;
-  const std::string text = fmt::format("Redis at {} has {} yes", sight.address, kLazyEvictionName);
+  const std::string text = std::format("Redis at {} has {} yes", sight.address, kLazyEvictionName);
   if (!sight.state.evicts) {
     return Finding{Finding::Level::kOk, "lazy_eviction", sight.address,
                    text + ", which does harm only with an eviction policy"};
@@ -39,7 +38,7 @@ std::optional<Finding> lazy_eviction_finding(const RedisSight& sight, std::strin
   // command is needed in any case.
   return warning_of("lazy_eviction", sight.address,
                     text + ", so a full cache of large keys can lose most of them at once",
-                    fmt::format("send CONFIG SET {} no to any node, and remove that setting from "
+                    std::format("send CONFIG SET {} no to any node, and remove that setting from "
                                 "each member's redis.conf and arguments",
                                 kLazyEvictionName));
 }

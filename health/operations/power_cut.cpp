@@ -1,8 +1,7 @@
 #include "health/operations/power_cut.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <map>
 #include <string>
 #include <utility>
@@ -140,7 +139,7 @@ Finding ok_outlook(std::string text) {
 std::string waits_because(const Setup& setup, const std::string& reason) {
   const Ids voters = awaited(setup);
   const bool is_any = voters.size() + setup.with(Disk::kNoRedis).size() >= setup.disks.size();
-  return fmt::format("after a power cut with {} missing, the cluster would wait for you: {}",
+  return std::format("after a power cut with {} missing, the cluster would wait for you: {}",
                      is_any ? "one member" : joined(voters, " or "), reason);
 }
 
@@ -150,7 +149,7 @@ Finding of_no_wait(const Setup& setup) {
     return ok_outlook(text + ", but only because cluster.force_after_ms accepts any loss");
   if (awaited(but(setup, &Setup::has_old_snapshots, true)).empty())
     return ok_outlook(setup.is_diskless() ? text + ", without data" : text);
-  text += fmt::format(", unless the snapshots lack over {} MiB of writes", kStaleLagBytes / kMiB);
+  text += std::format(", unless the snapshots lack over {} MiB of writes", kStaleLagBytes / kMiB);
   if (setup.quorum_epoch != 0) text += ", or were saved before the last change of primary";
   return ok_outlook(text);
 }
@@ -161,14 +160,14 @@ Finding of_quorum_wait(const Setup& setup, bool is_needed) {
       setup.is_diskless() ? "no member saves its data" : "not every member has appendfsync always";
   if (is_needed) {
     return ok_outlook(waits_because(
-        setup, fmt::format("clients use `quorum` writes or `strong` reads, and {}", files)));
+        setup, std::format("clients use `quorum` writes or `strong` reads, and {}", files)));
   }
   if (setup.quorum_epoch != kEpoch) {
     return ok_outlook(waits_because(
-        setup, fmt::format("it may have had a `quorum` write or a `strong` read, and {}", files)));
+        setup, std::format("it may have had a `quorum` write or a `strong` read, and {}", files)));
   }
   std::string step =
-      fmt::format("run `azimuth switchover`, once no client has sent such a request for {} seconds",
+      std::format("run `azimuth switchover`, once no client has sent such a request for {} seconds",
                   kExpectQuorumFor.ms / 1000);
   if (!awaited(but(setup, &Setup::quorum_epoch, kEarlierEpoch)).empty()) {
     step.insert(0, "if that matters, give every member an append-only file, and then ");

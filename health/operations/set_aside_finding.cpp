@@ -1,7 +1,6 @@
 #include "health/operations/set_aside_finding.h"
 
-#include <fmt/core.h>
-
+#include <format>
 #include <vector>
 
 #include "conf/text.h"
@@ -11,16 +10,16 @@ namespace azimuth {
 Finding writes_set_aside(const std::string& member, const SetAside& held) {
   std::vector<std::string> what;
   if (held.writes != 0) {
-    what.push_back(fmt::format("{} {} that the data may lack", held.writes,
+    what.push_back(std::format("{} {} that the data may lack", held.writes,
                                held.writes == 1 ? "write" : "writes"));
   }
   if (held.files != 0) {
-    what.push_back(fmt::format("{} {} with writes that the data may lack", held.files,
+    what.push_back(std::format("{} {} with writes that the data may lack", held.files,
                                held.files == 1 ? "file" : "files"));
   }
   return warning_of(
       "writes_set_aside", member, member + " holds " + joined(what, ", and "),
-      fmt::format("at {}, look at them first with `azimuth conflicts --open`; then {}, and give up "
+      std::format("at {}, look at them first with `azimuth conflicts --open`; then {}, and give up "
                   "the rest with `azimuth conflicts --dismiss`",
                   member,
                   held.writes != 0 ? "try writing back the keys that you still want, and have not "

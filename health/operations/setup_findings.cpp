@@ -1,8 +1,7 @@
 #include "health/operations/setup_findings.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <functional>
 #include <map>
 #include <optional>
@@ -151,7 +150,7 @@ void find_weaker_ports(const NodeSetups& setups, const ClusterValues& values, Fi
   const bool marks_strong = !by_cluster && strong.names.size() < weak.names.size();
   all.push_back(warning_of(
       "weaker_port", kDurabilityKey,
-      fmt::format("a failover can lose writes acknowledged at {}: durability is `async` there, but "
+      std::format("a failover can lose writes acknowledged at {}: durability is `async` there, but "
                   "`quorum` {}",
                   some_of(weak.names),
                   by_cluster ? "in the cluster's settings" : "at " + some_of(strong.names)),
@@ -234,7 +233,7 @@ void compare_setting(const NodeSetups& setups, const ComparedSetting& setting, F
   const bool needs_restart = find_setting(key.substr(0, dot), key.substr(dot + 1))->needs_restart;
   all.push_back(settings_differ(
       key, nodes, odd,
-      fmt::format("set {} at {} as at {}, and {}", key, some_of(odd), nodes.at(wanted).front(),
+      std::format("set {} at {} as at {}, and {}", key, some_of(odd), nodes.at(wanted).front(),
                   needs_restart ? "restart there" : "reload")));
 }
 
@@ -289,9 +288,9 @@ void compare_tls(const NodeSetups& setups, bool of_sentinel, Findings& all) {
   const NodeIds odd = nodes_without(nodes, kProtections.at(best));
   all.push_back(warning_of(
       "tls_differs", of_sentinel ? "sentinel" : "listen",
-      fmt::format("nodes differ in TLS at their {} ports: {}", of_sentinel ? "Sentinel" : "client",
+      std::format("nodes differ in TLS at their {} ports: {}", of_sentinel ? "Sentinel" : "client",
                   places_of(nodes)),
-      fmt::format("give the listeners of {} the `tls_` settings that {} has, and restart there",
+      std::format("give the listeners of {} the `tls_` settings that {} has, and restart there",
                   some_of(odd), nodes.at(kProtections.at(best)).front()) +
           if_meant({{kTlsWord, odd}})));
 }
@@ -326,7 +325,7 @@ void find_older_nodes(const NodeSetups& setups, const ClusterValues& values, Fin
   if (older.empty() || keys.empty()) return;
   all.push_back(warning_of(
       "values_ignored", "older nodes",
-      fmt::format("azimuth {} runs at {}, and ignores the cluster's {}", kOlderRelease,
+      std::format("azimuth {} runs at {}, and ignores the cluster's {}", kOlderRelease,
                   some_of(older), some_of(keys)),
       "upgrade azimuth there, and until then write the values of `azimuth config` into the "
       "settings there" +
@@ -362,7 +361,7 @@ void find_awaited_restarts(const NodeSetups& setups, Findings& all) {
   if (ids.empty()) return;
   all.push_back(warning_of(
       "awaits_restart", "settings", "an edit is not in force until a restart: " + places_of(nodes),
-      fmt::format("restart azimuth at {}{}{}, or undo the edit and reload", some_of(ids),
+      std::format("restart azimuth at {}{}{}, or undo the edit and reload", some_of(ids),
                   ids.size() > 1 ? ", one at a time" : "", kRestartBySystemd) +
           if_meant({{kRestartWord, ids}})));
 }
@@ -424,7 +423,7 @@ Findings setup_findings(const NodeSetups& setups, const ClusterValues& values) {
 Finding awaits_restart(const std::vector<std::string>& keys) {
   return warning_of(
       "awaits_restart", "settings", "an edit is not in force until a restart: " + some_of(keys),
-      fmt::format("restart azimuth{}, or undo the edit and reload", kRestartBySystemd));
+      std::format("restart azimuth{}, or undo the edit and reload", kRestartBySystemd));
 }
 
 }  // namespace azimuth

@@ -1,8 +1,7 @@
 #include "health/operations/size_findings.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 
 #include "conf/letters.h"
 #include "conf/text.h"
@@ -27,9 +26,9 @@ Finding memory_size_finding(const SizeSight& sight) {
   return passed_if(
       sight.data_bytes <= sight.memory_bytes / 3 * 2,
       warning_of("memory_size", sight.address,
-                 fmt::format("Redis's data takes {} of {} of memory", size_text(sight.data_bytes),
+                 std::format("Redis's data takes {} of {} of memory", size_text(sight.data_bytes),
                              size_text(sight.memory_bytes)),
-                 fmt::format("give this member {}, or a save or a full copy may exhaust its memory",
+                 std::format("give this member {}, or a save or a full copy may exhaust its memory",
                              size_text(sight.data_bytes / 3 * 5))));
 }
 
@@ -37,7 +36,7 @@ Finding disk_size_finding(const SizeSight& sight, std::uint64_t free_bytes) {
   return passed_if(
       free_bytes >= sight.data_bytes,
       warning_of("disk_size", sight.address,
-                 fmt::format("Redis's disk has {} free, and a save or a full copy writes up to {}",
+                 std::format("Redis's disk has {} free, and a save or a full copy writes up to {}",
                              size_text(free_bytes), size_text(sight.data_bytes)),
                  "enlarge that disk, or make room on it"));
 }
@@ -49,8 +48,8 @@ Finding grace_period_finding(const SizeSight& sight) {
       sight.grace_s == 0 || sight.grace_s >= needed_s,
       warning_of(
           "grace_period", sight.address,
-          fmt::format("an orderly stop needs a grace period of {} s{}", needed_s,
-                      sight.grace_s == 0 ? "" : fmt::format(", and has {} s", sight.grace_s)),
+          std::format("an orderly stop needs a grace period of {} s{}", needed_s,
+                      sight.grace_s == 0 ? "" : std::format(", and has {} s", sight.grace_s)),
           "raise TimeoutStopSec with `sudo systemctl edit azimuth`"));
 }
 
@@ -66,9 +65,9 @@ Finding copy_buffer_finding(const SizeSight& sight, const ReplicaLimit& limit) {
   return passed_if(
       suffices,
       warning_of("copy_buffer", sight.address,
-                 fmt::format("a replica's buffer {} the {} that clients write during a full copy",
+                 std::format("a replica's buffer {} the {} that clients write during a full copy",
                              suffices ? "holds" : "cannot hold", size_text(needed)),
-                 fmt::format("see that each member has that much memory to spare, and send CONFIG "
+                 std::format("see that each member has that much memory to spare, and send CONFIG "
                              "SET {} \"replica {}mb 0 0\" to any node",
                              kBufferLimitName, needed / kMiB * 5 / 4 + 1)));
 }
@@ -94,7 +93,7 @@ Findings size_findings(const SizeSight& sight) {
 Finding copies_repeat(const std::string& node, unsigned copies) {
   return problem_of(
       "copies_repeat", node,
-      fmt::format("{} has begun {} full copies in a row without catching up", node, copies),
+      std::format("{} has begun {} full copies in a row without catching up", node, copies),
       "if the log of the Redis that sends them mentions output buffer limits, add memory, or raise "
       "client-output-buffer-limit for replicas. Otherwise see sync_broken in this node's log");
 }

@@ -1,7 +1,6 @@
 #include "health/redis/redis_pilot_settings.h"
 
-#include <fmt/core.h>
-
+#include <format>
 #include <utility>
 
 #include "health/base/numbers.h"
@@ -30,7 +29,7 @@ RedisTrouble explain_refusal(std::string_view what, std::string_view error) {
   // operator, and differ between attempts.
   error = error.substr(0, error.find(", with args"));
   const std::string fact =
-      fmt::format("Redis refuses {} ({})", what, error.substr(0, kErrorBytesMax));
+      std::format("Redis refuses {} ({})", what, error.substr(0, kErrorBytesMax));
   const auto refused = [&](const char* advice) {
     return RedisTrouble{fact, advice, std::string(what)};
   };

@@ -1,8 +1,7 @@
 #include "health/redis/replica_buffer.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"
@@ -15,7 +14,7 @@ constexpr std::uint64_t kOwnLimitMark = 7380;
 constexpr std::uint64_t kOwnLimitBytesMin = 1024 * kMiB;
 
 std::string limit_numbers(const ReplicaLimit& limit) {
-  return fmt::format(" {} {} {}", limit.hard_bytes, limit.soft_bytes, limit.soft_seconds);
+  return std::format(" {} {} {}", limit.hard_bytes, limit.soft_bytes, limit.soft_seconds);
 }
 
 }  // namespace

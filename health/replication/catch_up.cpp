@@ -1,9 +1,8 @@
 #include "health/replication/catch_up.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
 #include <cmath>
+#include <format>
 #include <utility>
 
 #include "conf/names.h"
@@ -188,7 +187,7 @@ void CatchUp::on_end(Instant now, std::uint64_t connection, const std::string& w
 void CatchUp::on_held(Instant now, Duration wait) {
   if (state_ == CatchUpState::kLoading) break_off(now, kNotTaken);
   if (state_ != CatchUpState::kBroken && state_ != CatchUpState::kRefused) return;
-  reason_ = fmt::format("{}; the next try is in {} s", reason_on_entry_, (wait.ms + 999) / 1000);
+  reason_ = std::format("{}; the next try is in {} s", reason_on_entry_, (wait.ms + 999) / 1000);
   emit(now, SyncEvent::Kind::kWaits);
 }
 

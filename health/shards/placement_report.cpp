@@ -1,8 +1,7 @@
 #include "health/shards/placement_report.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <utility>
 #include <vector>
 
@@ -61,11 +60,11 @@ Finding impossible_layout_finding(const Placement& placement) {
   const std::string votes = text + "an election needs over half of the primaries, and ";
   if (placement.verdict == Verdict::kTooFewShards) {
     return zone_loss(
-        fmt::format("{}there {}", votes, placement.primaries == 1 ? "is only one" : "are only two"),
+        std::format("{}there {}", votes, placement.primaries == 1 ? "is only one" : "are only two"),
         if_needed + "run three shards in three zones");
   }
   return zone_loss(
-      fmt::format("{}with so few zones, one always holds at least half of the {}", votes,
+      std::format("{}with so few zones, one always holds at least half of the {}", votes,
                   placement.primaries),
       if_needed + (placement.primaries == 4
                        ? "run three or five shards in three zones, or these four in four zones"
@@ -76,7 +75,7 @@ std::string zone_risk_text(const ShardMap& map, const Placement& placement, cons
                            const Placement::Zone& zone) {
   std::vector<std::string> causes;
   if (placement.stops_elections(zone)) {
-    causes.push_back(fmt::format(
+    causes.push_back(std::format(
         "every shard, because it holds {} of the {} primaries, and an election needs {}",
         zone.primaries, placement.primaries, placement.primaries / 2 + 1));
   }
@@ -94,7 +93,7 @@ std::string placement_step_text(const ShardMap& map, const Placement::Step& step
   using Kind = Placement::Step::Kind;
   const ShardServer& primary = map.shards[step.shard].primary;
   const std::string replica =
-      fmt::format("replica of {} in zone {}", to_string(primary.endpoint), step.zone);
+      std::format("replica of {} in zone {}", to_string(primary.endpoint), step.zone);
   if (step.kind == Kind::kAdd) return "add a " + replica;
   if (step.server.port == 0) return "run CLUSTER FAILOVER at the new " + replica;
   const std::string words = step.kind == Kind::kFailover
@@ -177,7 +176,7 @@ PlacementReport report_placement_verdict(const ShardMap& map, const Placement& p
       break;
   }
   return {"survives",
-          zone_loss(fmt::format("this Redis Cluster survives the loss of any one of its {} zones",
+          zone_loss(std::format("this Redis Cluster survives the loss of any one of its {} zones",
                                 placement.zones.size()))};
 }
 

@@ -1,8 +1,7 @@
 #include "health/shards/shard_outage.h"
 
-#include <fmt/core.h>
-
 #include <cstddef>
+#include <format>
 #include <tuple>
 #include <vector>
 
@@ -75,8 +74,8 @@ std::string failover_commands(const ShardLosses& losses, std::string_view words)
 
 // redis-cli takes an IPv6 address only without brackets.
 std::string cluster_fix_command(const ShardServer& working, std::string_view option) {
-  const std::string server = fmt::format("{}:{}", working.endpoint.host, working.endpoint.port);
-  return fmt::format("`redis-cli --cluster fix {}{}`", shell_word(server), option);
+  const std::string server = std::format("{}:{}", working.endpoint.host, working.endpoint.port);
+  return std::format("`redis-cli --cluster fix {}{}`", shell_word(server), option);
 }
 
 std::string unsynced_sentence(const ShardLosses& losses) {
@@ -112,7 +111,7 @@ std::string advice_with_majority(const ShardLosses& losses) {
 }
 
 std::string advice_without_majority(const ShardLosses& losses, bool isolated) {
-  const std::string check = fmt::format(
+  const std::string check = std::format(
       "first check, from another zone or machine, for a running Redis at {}. If one "
       "runs, mend the network or this node's login, and promote no replica. Otherwise ",
       listed(first_few(losses.lost)));

@@ -1,8 +1,7 @@
 #include "proxy/live/copy_watch.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 
 namespace azimuth::live {
 namespace {
@@ -52,9 +51,9 @@ std::optional<Finding> CopyWatch::finding(Instant now, const NodeReport& node) c
   if (replicas.empty()) return std::nullopt;
   return problem_of(
       "no_copy", "members",
-      fmt::format("only {} has the current data: no replica is in sync, and none is catching up",
+      std::format("only {} has the current data: no replica is in sync, and none is catching up",
                   *node.primary),
-      fmt::format(
+      std::format(
           "run `azimuth doctor` at {} to find the cause; until that is mended, keep {} running",
           listed(replicas), *node.primary));
 }

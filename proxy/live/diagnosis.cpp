@@ -1,9 +1,8 @@
 // A "finding" is the result of one health check, with advice for the operator.
 #include "proxy/live/diagnosis.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 
 #include "conf/text.h"
 #include "health/operations/aof_findings.h"
@@ -83,7 +82,7 @@ std::string safe_step_of(const NodeReport& node) {
     if (absent.empty() && names_absent) absent = why.nodes;
   }
   if (!absent.empty()) {
-    return fmt::format("{}{}{}; if it runs there, run `azimuth doctor` here and there",
+    return std::format("{}{}{}; if it runs there, run `azimuth doctor` here and there",
                        kStartAzimuthAt, listed(absent), kBySystemd);
   }
   const std::vector<std::string> loading = loading_members(node);
@@ -103,7 +102,7 @@ Finding outage_of(const NodeReport& node) {
   std::string advice = joined(remedies, "; ");
   if (!advice.empty() && node.role == NodeRole::kSidecar) advice.insert(0, "at a member, ");
   if (const std::string safe = safe_step_of(node); may_lose_writes(advice) && !safe.empty()) {
-    advice = fmt::format("{}{}{}", safe, kAsLastResort, advice);
+    advice = std::format("{}{}{}", safe, kAsLastResort, advice);
   } else if (!safe.empty()) {
     advice += (advice.empty() ? "" : "; also ") + safe;
   }
@@ -148,7 +147,7 @@ std::string headline_of(const NodeReport& node) {
   }
   if (node.redis && !node.cluster && !node.follow) {
     if (node.redis->loading) return "Redis is loading its data";
-    return fmt::format("Redis is {}", to_string(node.redis->status.value_or(RedisStatus::kDown)));
+    return std::format("Redis is {}", to_string(node.redis->status.value_or(RedisStatus::kDown)));
   }
   if (node.primary) return *node.primary + " is the primary";
   // During the takeover of an existing Redis, that Redis serves the clients. So a node can be ready

@@ -1,13 +1,13 @@
 #include "proxy/merge/losers_ledger.h"
 
 #include <fcntl.h>
-#include <fmt/core.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
+#include <format>
 #include <fstream>
 #include <mutex>
 #include <sstream>
@@ -93,7 +93,7 @@ void record_settlement(const std::filesystem::path& data_dir, Settlement settlem
   std::string lines;
   const auto& [kind, detail] = kSettlementWords[static_cast<std::size_t>(settlement)];
   for (const WriteId id : ids)
-    lines += fmt::format("{} {}{}{}\n", kind, id, detail.empty() ? "" : " ", detail);
+    lines += std::format("{} {}{}{}\n", kind, id, detail.empty() ? "" : " ", detail);
   append_to_ledger(data_dir, lines);
 }
 
@@ -107,10 +107,10 @@ void record_restoring(const std::filesystem::path& data_dir, const std::vector<W
 void record_inheritance(const std::filesystem::path& data_dir, const Inheritance& news) {
   std::string lines;
   for (const auto& [id, range] : news.inherited)
-    lines += fmt::format("inherited {} {} {} {}\n", range.replid, range.begin, range.end, id);
+    lines += std::format("inherited {} {} {} {}\n", range.replid, range.begin, range.end, id);
   for (const StreamRange& range : news.merged)
-    lines += fmt::format("merged {} {} {}\n", range.replid, range.begin, range.end);
-  for (const std::string& id : news.unacknowledged) lines += fmt::format("unacknowledged {}\n", id);
+    lines += std::format("merged {} {} {}\n", range.replid, range.begin, range.end);
+  for (const std::string& id : news.unacknowledged) lines += std::format("unacknowledged {}\n", id);
   append_to_ledger(data_dir, lines);
 }
 

@@ -1,8 +1,7 @@
 #include "proxy/merge/losers_preview.h"
 
-#include <fmt/core.h>
-
 #include <array>
+#include <format>
 #include <nlohmann/json.hpp>
 
 #include "proxy/base/log.h"
@@ -19,7 +18,7 @@ std::string preview_of(const LoggedLine& line, LineAction action, const std::str
                        bool json) {
   const char* const name = kLineActionNames[static_cast<std::size_t>(action)];
   if (!json) {
-    std::string text = fmt::format("{:9} {}", name, line.loser ? listing(*line.loser) : "-");
+    std::string text = std::format("{:9} {}", name, line.loser ? listing(*line.loser) : "-");
     if (!why.empty()) append_log_value(text.append(" why="), why);
     return text + '\n';
   }

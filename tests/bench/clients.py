@@ -68,7 +68,7 @@ def idle(starter, name, redis_port, count):
 def build(name, directory, *libraries):
     """Compiles NAME.cpp of this folder; returns the program's path."""
     program = os.path.join(directory, name)
-    done = subprocess.run(["g++", "-std=c++20", "-O2", "-o", program, os.path.join(_HERE, name + ".cpp"), *libraries],
+    done = subprocess.run(["g++", "-std=c++23", "-O2", "-o", program, os.path.join(_HERE, name + ".cpp"), *libraries],
                           capture_output=True, text=True)
     if done.returncode != 0:
         raise BenchError(f"g++ cannot build {name}.cpp:\n" + done.stderr[-2000:])

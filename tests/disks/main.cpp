@@ -1,9 +1,10 @@
 // Follows every write of some short histories through all that three members' disks can hold: the
 // start of each Redis, the election, and what the losers erase (README.md).
-#include <fmt/core.h>
 
 #include <array>
+#include <format>
 #include <map>
+#include <print>
 #include <set>
 #include <tuple>
 
@@ -54,17 +55,17 @@ class Tally {
     bool passed = true;
     for (const Verdict* exception : kExceptions) {
       const std::uint64_t count = seen_[exception].count;
-      fmt::print("{:>9} {} ({})\n", count, exception->text, exception->page);
-      if (count == 0) fmt::print("FAULT: no case needs this exception\n");
+      std::print("{:>9} {} ({})\n", count, exception->text, exception->page);
+      if (count == 0) std::print("FAULT: no case needs this exception\n");
       passed = passed && count != 0;
     }
     for (const auto& [verdict, seen] : seen_) {
       if (!verdict->page.empty()) continue;
-      fmt::print("FAULT: {}. The first of {} cases:\n{}\n", verdict->text, seen.count,
+      std::print("FAULT: {}. The first of {} cases:\n{}\n", verdict->text, seen.count,
                  seen.example);
       passed = false;
     }
-    fmt::print("{} elections at once, {} after 30 s, {} waits for an operator, {} losers\n",
+    std::print("{} elections at once, {} after 30 s, {} waits for an operator, {} losers\n",
                ballots[0], ballots[1], ballots[2], losers);
     return passed;
   }
@@ -199,7 +200,7 @@ class Enumeration {
     const std::optional<merge::Split>& split = split_of(loser, winner);
     ++tally_.losers;
     tally_.add(judge_loser(story_, loser.member, winner.member, split), [&] {
-      const std::string kept = split ? fmt::format("{} to {}, evidence {}", split->fork, split->end,
+      const std::string kept = split ? std::format("{} to {}, evidence {}", split->fork, split->end,
                                                    static_cast<int>(split->evidence))
                                      : "nothing";
       return describe({&winner.member, &loser.member}) + ending() + "; the loser keeps " + kept;
@@ -251,7 +252,7 @@ class Enumeration {
   std::string describe(const std::vector<const Member*>& members) const {
     constexpr std::array kShapes{"one epoch", "promotion", "switchover", "failover"};
     const Script& script = story_.script;
-    std::string text = fmt::format("  Redis {}, {}: {} {} {}", story_.redis_major,
+    std::string text = std::format("  Redis {}, {}: {} {} {}", story_.redis_major,
                                    kShapes.at(static_cast<std::size_t>(script.shape)), script.first,
                                    script.second, script.tail);
     for (const Member* member : members) text += "\n  " + member->name;

@@ -58,7 +58,7 @@ def build_defective(build: pathlib.Path) -> str:
     commands = subprocess.check_output(["ninja", "-t", "commands", "azimuth"], cwd=build, text=True)
     link = shlex.split(commands.splitlines()[-1].split("&&")[1])
     at, binary = link.index("-o"), f"{folder}/azimuth"
-    link[at:at + 2] = ["-O0", "-std=c++20", f"-I{SOURCES.parent.parent}", f"{folder}/merge.cpp", "-o", binary]
+    link[at:at + 2] = ["-O0", "-std=c++23", f"-I{SOURCES.parent.parent}", f"{folder}/merge.cpp", "-o", binary]
     subprocess.run(link, cwd=build, check=True)
     return binary
 

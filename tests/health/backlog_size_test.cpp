@@ -2,8 +2,7 @@
 // from being changed all the time.
 #include "health/redis/backlog_size.h"
 
-#include <fmt/core.h>
-
+#include <format>
 #include <string>
 
 #include "health/replication/stopped_members.h"
@@ -54,7 +53,7 @@ struct Limited : Story {
       data = (data * (left - 1) + mib * kMiB) / left;
       overflowed = overflowed || data + size > maxmemory;
       const InfoFields info(
-          fmt::format("total_system_memory:64000000000\r\nused_memory:{}\r\nmaxmemory:{}\r\n"
+          std::format("total_system_memory:64000000000\r\nused_memory:{}\r\nmaxmemory:{}\r\n"
                       "mem_replication_backlog:{}\r\nmaxmemory_policy:{}\r\n",
                       data + size, maxmemory, size, policy));
       sizer.on_memory(memory_room(info, 0));

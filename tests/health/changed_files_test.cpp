@@ -1,7 +1,7 @@
 // Tests which restarts count as a change of Redis's files, and what follows from that.
 #include "health/merge/changed_files.h"
 
-#include <fmt/core.h>
+#include <format>
 
 #include "health/leadership/consensus/report.h"
 #include "health/merge/split.h"
@@ -34,7 +34,7 @@ struct Member {
 
   void set_checkpoint(std::uint64_t at) { redis.checkpoints = {{0, {5, at}, "r5", at}}; }
   InfoFields info() const {
-    return InfoFields(fmt::format(
+    return InfoFields(std::format(
         "run_id:{}\r\naof_current_size:{}\r\nmaster_repl_offset:{}\r\n{}db0:keys={},expires=0\r\n",
         redis.run_id, aof_bytes, redis.offset, more_info, keys));
   }
@@ -131,7 +131,7 @@ TEST_CASE_METHOD(Member, "changed files: a smaller AOF of the same data is no ch
   const bool has_commands = GENERATE(false, true), is_older = GENERATE(false, true);
   if (is_older) set_checkpoint(100);
   keys = GENERATE(9U, 10U, 11U);
-  CHECK(poll(fmt::format("rdb_changes_since_last_save:{}\r\n", has_commands ? 7 : 0)) ==
+  CHECK(poll(std::format("rdb_changes_since_last_save:{}\r\n", has_commands ? 7 : 0)) ==
         (has_commands || is_older || keys == 11));
 }
 

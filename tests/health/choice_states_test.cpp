@@ -2,10 +2,10 @@
 // five. a1 was the last leader. A state says which data each member really holds. An election sees
 // only what the members report. The reports together are a Sight, and many different states can
 // produce the same Sight. A choice must be right in all of them.
-#include <fmt/core.h>
 
 #include <algorithm>
 #include <array>
+#include <format>
 #include <map>
 #include <optional>
 #include <random>
@@ -509,24 +509,24 @@ std::string text_of(const Shown& shown) {
   constexpr std::array kKinds{"witness", "absent witness", "away", "replaced", "ended",
                               "down",    "intact",         "lost", "snapshot", "AOF"};
   std::string text = kKinds.at(static_cast<std::size_t>(shown.kind));
-  if (shown.known != kNone) text += fmt::format(" at {}", shown.known);
-  if (shown.file_offset != kNone) text += fmt::format(", file to {}", shown.file_offset);
+  if (shown.known != kNone) text += std::format(" at {}", shown.known);
+  if (shown.file_offset != kNone) text += std::format(", file to {}", shown.file_offset);
   if (shown.complete) text += ", complete";
-  if (shown.counted_to != kNone) text += fmt::format(", counted to {}", shown.counted_to);
+  if (shown.counted_to != kNone) text += std::format(", counted to {}", shown.counted_to);
   return text;
 }
 
 std::string text_of(const Sight& sight, const Reader& reader) {
   std::string text =
-      fmt::format("ending {}, checkpoints {}, record {}: ", static_cast<int>(sight.story.ending),
+      std::format("ending {}, checkpoints {}, record {}: ", static_cast<int>(sight.story.ending),
                   static_cast<int>(sight.story.checkpoints), static_cast<int>(sight.story.record));
   for (const Shown& one : sight.voters) text += text_of(one) + " | ";
   if (const Staleness& stale = sight.stale; stale.below != kNone) {
-    text += fmt::format("{} knows of lack {} below {} at {} | ", kNames.at(stale.knower),
+    text += std::format("{} knows of lack {} below {} at {} | ", kNames.at(stale.knower),
                         static_cast<int>(stale.lack), stale.below, kNames.at(stale.missing));
   }
   return text +
-         fmt::format("reader {}, heard {}", text_of(reader.shown), static_cast<int>(reader.heard));
+         std::format("reader {}, heard {}", text_of(reader.shown), static_cast<int>(reader.heard));
 }
 
 const Reader kNoReader{{Kind::kLost}};  // to the judges, an empty reader is as good as none

@@ -1,8 +1,7 @@
 // The history of servers whose failover azimuth does not manage.
 #include "health/history/primary_observer.h"
 
-#include <fmt/core.h>
-
+#include <format>
 #include <map>
 #include <memory>
 #include <set>
@@ -54,7 +53,7 @@ struct Redis {
     started = now;
   }
   std::string info(Instant now) const {
-    return fmt::format(
+    return std::format(
         "# Server\r\nrun_id:{}\r\nuptime_in_seconds:{}\r\nrole:{}\r\n{}master_replid:{}\r\n"
         "master_replid2:{}\r\nmaster_repl_offset:{}\r\nsecond_repl_offset:{}\r\n"
         "repl_backlog_size:1000000\r\nrepl_backlog_first_byte_offset:{}\r\n"

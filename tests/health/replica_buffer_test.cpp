@@ -1,7 +1,7 @@
 // Tests the limit of a replica's output buffer, and the memory that it may take.
 #include "health/redis/replica_buffer.h"
 
-#include <fmt/core.h>
+#include <format>
 
 #include "tests/catch.h"
 
@@ -37,7 +37,7 @@ TEST_CASE("only azimuth's own replica limit is replaced, and hidden from other m
 
 TEST_CASE("half of the free memory can be spared, however full the buffers are") {
   const auto room = [](int maxmemory, std::uint64_t usable) {
-    const std::string info = fmt::format(
+    const std::string info = std::format(
         "total_system_memory:10000\r\nused_memory:2700\r\nmem_clients_slaves:600\r\n"
         "mem_replication_backlog:100\r\nmaxmemory:{}\r\nmaxmemory_policy:noeviction\r\n",
         maxmemory);
@@ -60,7 +60,7 @@ TEST_CASE("a full cache has no memory to spare for its backlog") {
 TEST_CASE("a cache's data, a fork and a replica's buffer fit its container together") {
   const std::uint64_t container = kMiB * GENERATE(128U, 512U, 1024U, 2048U, 8192U, 65'536U);
   const std::uint64_t maxmemory = container / 100 * 40;
-  const InfoFields info(fmt::format(
+  const InfoFields info(std::format(
       "total_system_memory:{}\r\nused_memory:{}\r\nmaxmemory:{}\r\nmaxmemory_policy:{}\r\n",
       4 * container, GENERATE(true, false) ? maxmemory : kMiB, maxmemory,
       GENERATE("allkeys-lru", "volatile-lru")));
@@ -71,7 +71,7 @@ TEST_CASE("a cache's data, a fork and a replica's buffer fit its container toget
 
 TEST_CASE("a cache that leaves no room for a fork still has a buffer for its replicas") {
   const auto limit_in = [](std::uint64_t container) {
-    const InfoFields info(fmt::format(
+    const InfoFields info(std::format(
         "total_system_memory:{0}\r\nmaxmemory:{0}\r\nmaxmemory_policy:allkeys-lru\r\n", container));
     return replica_limit_for({}, memory_room(info, container), 1);
   };

@@ -1,8 +1,7 @@
 #include "tests/sim/values_judge.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 
 #include "conf/cluster_values.h"
 #include "health/leadership/era.h"
@@ -90,7 +89,7 @@ void ValuesJudge::check_shown() {
     if (value.empty() || std::ranges::any_of(changes_, explains)) continue;
     return world_.fail(
         machine, "I21",
-        fmt::format("has had {} = {}, which no accepted change asks for", key, value));
+        std::format("has had {} = {}, which no accepted change asks for", key, value));
   }
 }
 

@@ -23,7 +23,7 @@ import node_modules  # noqa: E402
 
 MODULES = REPOSITORY / "build/linters"
 
-FLAGS = ["-std=c++20", "-w", "-ferror-limit=0", f"-I{REPOSITORY}", '-DAZIMUTH_VERSION="0"', '-DAZIMUTH_SOURCE_DIR="."',
+FLAGS = ["-std=c++23", "-w", "-ferror-limit=0", f"-I{REPOSITORY}", '-DAZIMUTH_VERSION="0"', '-DAZIMUTH_SOURCE_DIR="."',
          "-DAZIMUTH_DEFECTS", "-DAZIMUTH_INVARIANTS"]
 if Path("/usr/include/llhttp.h").exists():
     FLAGS.append("-DAZIMUTH_LLHTTP")

@@ -134,7 +134,7 @@ class VerdictsOfClangTidy(WithEmptyCache):
 
     def test_the_configuration_and_the_options_count(self) -> None:
         for name, old, new in ((".clang-tidy", "-*,", "-*,modernize-use-override,"),
-                               ("tests/tidy/lint_test.py", "c++20", "c++17"),
+                               ("tests/tidy/lint_test.py", "c++23", "c++20"),
                                ("tests/tidy/lint_test.py", "--header-filter=.*", "--header-filter=.+")):
             self.edit(name, old, new)
             self.expect(clean=True, reused=[])

@@ -35,7 +35,7 @@ PURE_HEADERS = set("""
     cstddef cstdint cstdio cstdlib cstring deque exception functional initializer_list iterator limits list
     map memory new numbers numeric optional queue ranges ratio set source_location span stack stdexcept
     string string_view tuple type_traits unordered_map unordered_set utility variant vector version
-    fmt/core.h fmt/format.h fmt/ranges.h
+    expected format
 """.split())
 
 # Libraries whose versions differ between systems: a single file knows each.

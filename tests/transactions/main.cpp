@@ -1,8 +1,9 @@
 // Plays every pipeline of up to six commands with each refusal and each loss, and judges it against
 // a client that talks to one Redis directly (README.md).
-#include <fmt/format.h>
 
 #include <array>
+#include <format>
+#include <print>
 
 #include "tests/transactions/conversation.h"
 
@@ -106,7 +107,7 @@ std::string story_of(const Case& of, const Conversation& played) {
   for (unsigned place = 0; place < of.commands.size(); ++place) {
     const CommandId command = of.commands[place];
     const Told* const told = place < played.told.size() ? &played.told[place] : nullptr;
-    text += fmt::format("{}{}{}: {}, ", place == of.pipelined ? "then " : "",
+    text += std::format("{}{}{}: {}, ", place == of.pipelined ? "then " : "",
                         command_row(command).name, place == of.refused_place ? " (refused)" : "",
                         told == nullptr ? "no reply"
                         : told->canned != Canned::kNone
@@ -114,10 +115,10 @@ std::string story_of(const Case& of, const Conversation& played) {
                             : kAnswers.at(static_cast<size_t>(told->answer)));
   }
   if (of.refused_command)
-    text += fmt::format("no {}{}, ", command_row(*of.refused_command).name,
+    text += std::format("no {}{}, ", command_row(*of.refused_command).name,
                         of.refuses_late ? " after the loss" : "");
   if (!of.loss) return text + "no loss";
-  return text + fmt::format("lost with {} sent, {} run, {} answered", of.loss->sent, of.loss->run,
+  return text + std::format("lost with {} sent, {} run, {} answered", of.loss->sent, of.loss->run,
                             of.loss->answered);
 }
 
@@ -171,7 +172,7 @@ class Enumeration {
     if (wrong == nullptr) {
       ++passed;
     } else if (++failed <= kShownMax) {
-      fmt::print("{}: {}\n", wrong, story_of(each, conversation));
+      std::print("{}: {}\n", wrong, story_of(each, conversation));
     }
     return true;
   }
@@ -182,7 +183,7 @@ int enumerate() {
   std::vector<CommandId> pipeline;
   for (unsigned length = 1; length <= kPipelinedMax && all.failed == 0; ++length)
     all.extend(pipeline, length);
-  fmt::print("{} cases hold, and {} do not\n", all.passed, all.failed);
+  std::print("{} cases hold, and {} do not\n", all.passed, all.failed);
   return all.failed == 0 ? 0 : 1;
 }
 

@@ -1,8 +1,7 @@
 #include "health/leadership/consensus/absence.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 
 namespace azimuth {
 
@@ -32,11 +31,11 @@ std::string AbsenceTimer::outlook(Instant now) const {
                            : stake_ == Stake::kMuchData  ? "far more than a failover does"
                                                          : "only async writes";
   const Instant end = ends_at(stake_);
-  if (end == kNever) return fmt::format("; the wait has no limit, and going on may lose {}", cost);
+  if (end == kNever) return std::format("; the wait has no limit, and going on may lose {}", cost);
   // Each new text is published to all workers, so it changes only every few seconds.
   constexpr std::int64_t kStepS = 5;
   const std::int64_t steps = std::max<std::int64_t>((end - now).ms - 1, 0) / (kStepS * 1000) + 1;
-  return fmt::format("; the wait ends in about {} s, and going on may lose {}", steps * kStepS,
+  return std::format("; the wait ends in about {} s, and going on may lose {}", steps * kStepS,
                      cost);
 }
 

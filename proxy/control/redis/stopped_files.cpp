@@ -1,7 +1,6 @@
 #include "proxy/control/redis/stopped_files.h"
 
 #include <fcntl.h>
-#include <fmt/core.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <format>
 #include <fstream>
 #include <iomanip>
 #include <sstream>
@@ -64,7 +64,7 @@ FileHashes hashes_of(const StateFile& folder, const RedisConf& conf) {
 void link_snapshot(const std::filesystem::path& snapshot, const std::filesystem::path& data_dir,
                    std::uint64_t hash) {
   const std::filesystem::path kept =
-      data_dir / fmt::format("merge-{}{:08x}.rdb", merge::kChangedPrefix, hash >> 32U);
+      data_dir / std::format("merge-{}{:08x}.rdb", merge::kChangedPrefix, hash >> 32U);
   if (::linkat(AT_FDCWD, snapshot.c_str(), AT_FDCWD, kept.c_str(), AT_SYMLINK_FOLLOW) == 0 ||
       errno == EEXIST) {
     return merge::drop_snapshots_before(kept);
@@ -81,7 +81,7 @@ void link_snapshot(const std::filesystem::path& snapshot, const std::filesystem:
 void note_stopped_files(const StateFile& folder, const RedisConf& conf) {
   const auto [started, snapshot, aof] = hashes_of(folder, conf);
   // Without this file, the loaded data still shows most changes.
-  (void)folder.replace(kLastFilesFile, fmt::format("{} {} {}\n", started, snapshot, aof));
+  (void)folder.replace(kLastFilesFile, std::format("{} {} {}\n", started, snapshot, aof));
 }
 
 bool check_stopped_files(const StateFile& folder, const RedisConf& conf, bool loads_aof) {

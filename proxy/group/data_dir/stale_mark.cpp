@@ -1,7 +1,6 @@
 #include "proxy/group/data_dir/stale_mark.h"
 
-#include <fmt/core.h>
-
+#include <format>
 #include <sstream>
 #include <string>
 #include <utility>
@@ -41,10 +40,10 @@ void StaleMark::follow(Instant now, std::uint32_t founding, Position below,
   below_ = below;
   record_ = {record.confirmed, record.missed};
   next_save_ = now + kStaleMarkPause;
-  std::string text = fmt::format("{} {} {}\n{} {}\n", founding, below.epoch, below.offset,
+  std::string text = std::format("{} {} {}\n{} {}\n", founding, below.epoch, below.offset,
                                  record.confirmed.epoch, record.confirmed.offset);
   for (const MissedWrites& missed : record.missed) {
-    text += fmt::format("{} {} {} {}\n", missed.node, missed.up_to.epoch, missed.up_to.offset,
+    text += std::format("{} {} {} {}\n", missed.node, missed.up_to.epoch, missed.up_to.offset,
                         missed.span_ms);
   }
   file_.replace(std::move(text));

@@ -1,8 +1,7 @@
 #include "proxy/group/history/quorum_only_keeper.h"
 
-#include <fmt/core.h>
-
 #include <algorithm>
+#include <format>
 #include <sstream>
 #include <utility>
 
@@ -53,7 +52,7 @@ void QuorumOnlyKeeper::lead(const GroupView& view) {
   if (stage_ != Stage::kOnlyQuorum || term_ || !view.leader_ready || fork == nullptr) return;
   begin_.offset = fork->begin;
   term_ = {view.epoch, history::lineage_of(fork->replid), core.settings.node};
-  file_.replace(fmt::format("{} {} {}\n", term_->epoch, term_->lineage, core.state.intact_run_id));
+  file_.replace(std::format("{} {} {}\n", term_->epoch, term_->lineage, core.state.intact_run_id));
 }
 
 void QuorumOnlyKeeper::erase_term() {

@@ -2,8 +2,8 @@
 // cluster (leave_driver.h). Once the cluster is dissolved, there are no more elections. A node
 // keeps routing to the last primary under the last epoch, so that clients stay connected. Gossip
 // continues, so that the primary's node can still be found.
-#include <fmt/core.h>
 
+#include <format>
 #include <utility>
 
 #include "conf/defects.h"
@@ -150,7 +150,7 @@ GroupView Group::view_after_leaving() const {
   const NodeRecord* const primary = gossip_.find(plan.primary);
   view.leader_ready = view.leading || (primary != nullptr && primary->status != NodeStatus::kLeft);
   if (!view.leader_ready && has_left()) {
-    view.why = coded(WhyCode::kLeaving, fmt::format("the cluster was dissolved, and the azimuth of "
+    view.why = coded(WhyCode::kLeaving, std::format("the cluster was dissolved, and the azimuth of "
                                                     "{} is stopped: connect to its Redis, at {}",
                                                     plan.primary, plan.address()));
   }

@@ -1,11 +1,11 @@
 #include "proxy/group/redis/blocking_socket.h"
 
-#include <fmt/core.h>
 #include <sys/socket.h>
 
 #include <array>
 #include <cerrno>
 #include <cstdint>
+#include <format>
 #include <stdexcept>
 #include <utility>
 
@@ -63,7 +63,7 @@ merge::Server blocking_server(const std::string& peer, const std::stop_token& st
 }
 
 ConnectionFailure::ConnectionFailure(const std::string& peer, const std::string& why, int code)
-    : Failure(fmt::format("no connection to {}: {}", peer, why)), cause(why), error(code) {}
+    : Failure(std::format("no connection to {}: {}", peer, why)), cause(why), error(code) {}
 
 BlockingSocket::BlockingSocket(std::string peer, std::stop_token stop, const Opener& open,
                                Duration patience)
