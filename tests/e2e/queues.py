@@ -27,7 +27,7 @@ CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "clients"
 WORKERS = 2
 # These error replies do not fail a test, because a plain redis-server sends them too: after a restart, or to a library
 # that is newer than the server.
-USUAL_ERRORS = re.compile(r"LOADING|NOSCRIPT|ERR .*'SETINFO'")
+USUAL_ERRORS = re.compile(r"LOADING|NOSCRIPT|ERR .*'(SETINFO|MAINT_NOTIFICATIONS)'")
 
 
 class JobQueue:
