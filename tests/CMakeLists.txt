@@ -260,11 +260,12 @@ function(azimuth_on_bare suite name command)
 endfunction()
 if(build STREQUAL "release")
   foreach(suite bookworm trixie)
-    azimuth_on_bare(${suite} quickstart "examples/quickstart.sh --check")
+    # conda-forge's compiler must leave no path to its own libraries in the binary.
+    azimuth_on_bare(${suite} quickstart "examples/quickstart.sh --check && ! readelf -d build/release/azimuth | grep PATH")
     azimuth_on_bare(${suite} suite tests/run.sh)
   endforeach()
-  azimuth_on_bare(forky gcc "examples/quickstart.sh --check")
-  azimuth_on_bare(forky clang ". tests/packages.sh && azimuth_install clang && CXX=clang++ examples/quickstart.sh --check")
+  azimuth_on_bare(forky gcc ". tests/packages.sh && azimuth_install g++ && examples/quickstart.sh --check")
+  azimuth_on_bare(forky clang ". tests/packages.sh && azimuth_install clang-22 && CXX=clang++-22 examples/quickstart.sh --check")
 endif()
 
 # --- The sources' text, which is the same in each build ---
