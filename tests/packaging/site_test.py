@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Builds the manual's site and uses it in Chromium. Small manuals show what the build adapts, and what it refuses."""
-# load: 15 s, 100 % of a core
+# load: 25 s, 100 % of a core
 # checks: release
 import contextlib
 import functools
@@ -21,6 +21,19 @@ from harness import Stage, test
 
 SOURCE = "https://source.example/v1"
 PAGE, UNLISTED, MISSING, OUTSIDE = "tutorial.md", "glossary.md", "overview.md", "../README.md"
+PHONE_WIDTH = 390
+# The texts of the visible cells that are narrower than two thirds of the screen, or reach beyond it.
+CRAMPED_CELLS = """[...document.querySelectorAll('article td')].filter(cell => {
+    const box = cell.getBoundingClientRect();
+    return cell.textContent && (box.width < innerWidth * 2 / 3 || box.left + cell.scrollWidth > innerWidth);
+}).map(cell => cell.textContent)"""
+# A function that returns the colour and the weight in which a code block shows a text.
+LOOK_OF_TEXT = """text => {
+    const nodes = document.createTreeWalker(document.querySelector('article pre'), NodeFilter.SHOW_TEXT);
+    while (nodes.nextNode() && !nodes.currentNode.data.includes(text));
+    const style = getComputedStyle(nodes.currentNode.parentElement);
+    return `${style.color} ${style.fontWeight}`;
+}"""
 
 
 class QuietHandler(http.server.SimpleHTTPRequestHandler):
@@ -45,6 +58,12 @@ def served(site: Path) -> Iterator[str]:
             yield f"http://127.0.0.1:{server.server_port}/{site.name}/"
         finally:
             server.shutdown()
+
+
+def open_page(tab: browser.Browser, url: str) -> None:
+    """Waits until the page has loaded. Unlike Browser.open(), this keeps the size of the window."""
+    tab.call("Page.navigate", url=url)
+    tab.wait(lambda: tab.value("document.readyState == 'complete' && location.href") == url, f"{url} has loaded")
 
 
 def build_small(pages: dict[str, str]) -> tuple[subprocess.CompletedProcess[str], Path]:
@@ -76,6 +95,39 @@ def a_search_finds_a_setting_without_asking_another_host(_: Stage) -> None:
         requests = tab.value("performance.getEntriesByType('resource').map(each => each.name)")
         assert requests and all(each.startswith(address) for each in requests), requests
         assert not tab.faults, tab.faults
+
+
+@test
+def a_search_for_a_task_leads_to_its_instruction(_: Stage) -> None:
+    with served(real_site()) as address, contextlib.closing(browser.Browser()) as tab:
+        tab.open(f"{address}index.html?q=renew+certificate")
+        tab.wait(lambda: tab.count(".md-search-result a"), "a result")
+        # The first link leads to the best page, and the second to its best section.
+        best = tab.value("[...document.querySelectorAll('.md-search-result a')].slice(0, 2).map(each => each.href)")
+        assert any(each.endswith("#renew-a-certificate") for each in best), best
+
+
+@test
+def commands_look_alike_after_every_prompt_and_unlike_their_output(_: Stage) -> None:
+    done, site = build_small({PAGE: "1. Type:\n\n    ```console\n    $ one\n    <first>\n    a$ two \\\n      three\n"
+                                    "    x1,y1$ four\n    $11\n    ```\n"})
+    assert done.returncode == 0, done.stderr
+    with served(site) as address, contextlib.closing(browser.Browser()) as tab:
+        open_page(tab, address + Path(PAGE).with_suffix(".html").name)
+        commands, output = ({tab.value(f"({LOOK_OF_TEXT})({word!r})") for word in words}
+                            for words in (("one", "two", "three", "four"), ("<first>", "$11")))
+    assert len(commands) == len(output) == 1 and commands != output, (commands, output)
+
+
+@test
+def a_phone_shows_the_widest_tables_without_narrow_columns_or_sideways_scrolling(_: Stage) -> None:
+    with served(real_site()) as address, contextlib.closing(browser.Browser()) as tab:
+        tab.resize(PHONE_WIDTH, 844)
+        for page in "reference/settings", "reference/limits", "reference/commands", "reference/metrics", "overview":
+            open_page(tab, f"{address}{page}.html")
+            assert tab.count("article td"), page
+            assert tab.value("document.documentElement.scrollWidth") <= PHONE_WIDTH, page
+            assert not (cramped := tab.value(CRAMPED_CELLS)), (page, cramped[:3])
 
 
 @test

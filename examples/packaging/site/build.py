@@ -97,6 +97,7 @@ def build(work: Path, source_url: str) -> list[str]:
     pages, settings, site = work / "docs", work / "mkdocs.yml", work / "site"
     shutil.copytree(MANUAL, pages)
     shutil.copy(HERE / "style.css", pages)
+    shutil.copy(HERE / "rendering.py", work)  # MkDocs imports it from its working folder.
     for page in sorted(MANUAL.rglob("*.md")):
         adapt_page(page, pages / page.relative_to(MANUAL), source_url, problems)
     settings.write_text((HERE / settings.name).read_text() + f"nav: {json.dumps(navigation(problems))}\n")

@@ -17,7 +17,10 @@ plugins:
 markdown_extensions:
   - sane_lists
   - pymdownx.highlight
-  - pymdownx.superfences # code blocks inside lists
+  - pymdownx.superfences: # also allows code blocks inside lists
+      custom_fences:
+        - {name: console, class: console, format: !!python/name:rendering.console_block ''}
+  - rendering:CellLabelsExtension
   - pymdownx.tasklist
   - toc:
       permalink: true
