@@ -9,6 +9,7 @@ usage: examples/quickstart.sh [--check | --stay] [options of `azimuth dev`]
 
 Installs what is missing (as root or with sudo), builds build/release/azimuth and starts `azimuth dev`.
 On a system without apt it lists what to install, and goes on if that is there.
+It takes GCC 16 and CMake 4.4 from the PATH. If they are older or absent, micromamba fetches them into ~/.cache/azimuth.
 In a terminal it stays until Ctrl-C. Without one, or with --check, it sends a first SET and GET through
 the endpoint, shows the answers and stops. --stay stays in any case.
 
@@ -40,7 +41,7 @@ done
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES
 
 absent=()
-for program in "${CXX:-c++}" cmake ninja pkg-config redis-server redis-cli; do
+for program in "${CXX:-c++}" ninja pkg-config redis-server redis-cli; do
   azimuth_has "${program%% *}" || absent+=("$program")
 done
 [ ${#absent[@]} -eq 0 ] || azimuth_die "not on the PATH: ${absent[*]}; install that and run this again"

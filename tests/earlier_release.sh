@@ -36,6 +36,7 @@ find_in_history() {
 build() {
   local source=$folder/source log=$folder/build.log
   find_in_history "$commit" >/dev/null
+  azimuth_install "$AZIMUTH_GCC" "$AZIMUTH_CMAKE" >&2
   azimuth_say "building $commit, which takes a few minutes" >&2
   rm -rf "$folder"
   mkdir -p "$source"

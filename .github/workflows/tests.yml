@@ -28,6 +28,7 @@ jobs:
     env:
       XDG_CACHE_HOME: /var/cache/tests
       CCACHE_MAXSIZE: 1G
+      CCACHE_COMPILERCHECK: "%compiler% --version" # each run fetches the compiler, so its date is always new
     steps:
       - name: Install git, so that the checkout is a clone, and the tools for the caches
         run: |
@@ -37,7 +38,7 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0 # the upgrade test builds the last release from the history
-      - name: Install micromamba, for Redis 8.8 and the lab's tools
+      - name: Install micromamba, for GCC, CMake, Node.js, Redis 8.8 and the lab's tools
         uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           micromamba-version: 2.9.0-0

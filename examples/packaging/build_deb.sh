@@ -7,6 +7,6 @@ cd "$(dirname "$0")/../.."
 
 # shellcheck disable=SC2086  # lists of words
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_CPACK_PACKAGES
-cmake --preset release
+azimuth_configure release
 cmake --build --preset release --target azimuth
 cpack --config build/release/CPackConfig.cmake

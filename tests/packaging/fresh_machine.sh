@@ -1,17 +1,20 @@
 #!/bin/bash
 # Shows that the README's commands work on a machine that was never used: for each command a new Debian
-# root file system (nothing installed but Debian's base), a clone of this repository in it, and
+# root file system (nothing installed but Debian's base, and this machine's micromamba), a clone of this repository in it, and
 # the command as the first ever run there. Run by hand, as root; it takes as long as they do.
 set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-usage: tests/packaging/fresh_machine.sh [--suite SUITE] [--worktree] [--user] [COMMAND]
+usage: tests/packaging/fresh_machine.sh [--suite SUITE] [--worktree] [--user] [--share DIR] [COMMAND]
 
 COMMAND runs in the clone; none: `examples/quickstart.sh`, then `tests/run.sh`, each on a machine of its own.
 --suite     bookworm (Debian 12), trixie (13) or forky (testing); this machine's by default
 --worktree  the files as they lie here instead of a clone of HEAD
 --user      run as an ordinary user with sudo instead of root
+--share     a folder of this machine that COMMAND sees as /mnt, for files that it should leave
+
+The system gets this machine's micromamba, with which the scripts fetch the compiler, CMake and Node.js.
 TEXT
 }
 
@@ -20,8 +23,9 @@ repository=$(cd "$here/../.." && pwd)
 
 # Second life, inside namespaces of its own: what is mounted or started here ends with them.
 if [ "${1:-}" = --inside ]; then
-  root=$2 user=$3 command=$4
+  root=$2 user=$3 command=$4 share=$5
   mount --bind "$root" "$root"
+  [ -z "$share" ] || mount --bind "$share" "$root/mnt"
   mount -t proc proc "$root/proc"
   mount -t tmpfs -o mode=0755 tmpfs "$root/dev"
   for device in null:3 zero:5 full:7 random:8 urandom:9; do
@@ -77,18 +81,23 @@ fi
 suite=()
 worktree=
 user=root
+share=
 command=
 while [ $# -gt 0 ]; do
   case $1 in
     --suite) suite=("${2:?--suite needs a name}"); shift ;;
     --worktree) worktree=yes ;;
     --user) user=newcomer ;;
+    --share) share=$(realpath -m "${2:?--share needs a folder}"); mkdir -p "$share"; shift ;;
     -h | --help) usage; exit 0 ;;
     *) command=$*; break ;;
   esac
   shift
 done
 
+# shellcheck source=tests/packages.sh
+. "$repository/tests/packages.sh"
+micromamba=$(command -v micromamba) || azimuth_skip_unless_strict "there is no micromamba on the PATH to lend"
 base=$("$here/base_root.sh" "${suite[@]}") || exit $?
 
 work=
@@ -115,6 +124,7 @@ on_a_fresh_machine() {
   mkdir "$root"
   tar -C "$root" -xf "$base"
   "$here/lend_network.sh" "$root"
+  install "$micromamba" "$root/usr/local/bin"
   home=$root/root
   if [ "$user" != root ]; then
     home=$root/home/$user
@@ -125,7 +135,7 @@ on_a_fresh_machine() {
   [ "$user" = root ] || chroot "$root" chown -R "$user:$user" "/home/$user"
   printf '=== on a fresh machine, as %s: %s\n' "$user" "$first"
   unshare --mount --pid --fork --kill-child --propagation private --mount-proc \
-    "$here/fresh_machine.sh" --inside "$root" "$user" "$first" || status=$?
+    "$here/fresh_machine.sh" --inside "$root" "$user" "$first" "$share" || status=$?
   printf '=== %s: exit code %s after %s s\n' "$first" "$status" "$((SECONDS - started))"
   rm -rf --one-file-system "$work"
   work=

@@ -103,7 +103,7 @@ def another_project_fetches_it_by_git(stage: harness.Stage) -> None:
     run("sh", "-c", "git init -b main && git add . && git -c user.name=a -c user.email=a@example.com commit -m a",
         cwd=origin)
     (folder / "CMakeLists.txt").write_text(f"""
-        cmake_minimum_required(VERSION 3.25)
+        cmake_minimum_required(VERSION 4.4)
         project(shop CXX)
         include(FetchContent)
         FetchContent_Declare(azimuth GIT_REPOSITORY {origin.as_uri()} GIT_TAG main)
