@@ -25,6 +25,8 @@ MODULES = REPOSITORY / "build/linters"
 
 FLAGS = ["-std=c++23", "-w", "-ferror-limit=0", f"-I{REPOSITORY}", '-DAZIMUTH_VERSION="0"', '-DAZIMUTH_SOURCE_DIR="."',
          "-DAZIMUTH_DEFECTS", "-DAZIMUTH_INVARIANTS"]
+# clang looks for the standard library only in /usr, where it may be older than that of the g++ on the PATH.
+FLAGS.append(f"--gcc-install-dir={Path(subprocess.getoutput('g++ -print-libgcc-file-name')).parent}")
 if Path("/usr/include/llhttp.h").exists():
     FLAGS.append("-DAZIMUTH_LLHTTP")
 # The static analyzer's default of 225,000 nodes costs seconds for each function that handles strings.
