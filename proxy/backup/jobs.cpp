@@ -9,6 +9,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "session/own_command.h"
 
@@ -146,7 +147,7 @@ void Jobs::start(int fd, std::string peer, Surroundings around) {
                                            std::move(around), stop_.get_token()));
     }
   } catch (const std::system_error& no_thread) {
-    log_warning("backup_failed", {{"reason", no_thread.what()}});
+    log_warning("backup_failed", {{"reason", why_no_thread(no_thread)}});
   }
   ::close(fd);
 }

@@ -1,7 +1,6 @@
 #include "proxy/control/run.h"
 
 #include <malloc.h>
-#include <pthread.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -11,7 +10,6 @@
 #include <cstring>
 #include <memory>
 #include <optional>
-#include <thread>
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -20,6 +18,7 @@
 #include "proxy/control/system/file_limit.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/control/system/memory.h"
+#include "proxy/control/worker_threads.h"
 #include "proxy/data/worker.h"
 #include "proxy/front/fronts.h"
 #include "proxy/front/resp.h"
@@ -75,26 +74,6 @@ Outcome make_rings(const NodeSettings& node, std::vector<std::unique_ptr<IoRing>
   return Done{};
 }
 
-// Starts the worker threads with all signals blocked. The main thread handles signals, so that no
-// worker is interrupted in a system call.
-std::vector<std::thread> start_workers(Process& process, Control& control) {
-  sigset_t all, before;
-  sigfillset(&all);
-  pthread_sigmask(SIG_SETMASK, &all, &before);
-  std::vector<std::thread> threads;
-  threads.reserve(process.workers.size());
-  for (size_t i = 0; i < process.workers.size(); ++i) {
-    threads.emplace_back([&process, &control, i] {
-      const std::string name = "worker-" + std::to_string(i);
-      pthread_setname_np(pthread_self(), name.c_str());
-      process.workers[i]->run(process.rings.empty() ? nullptr : process.rings[i].get());
-      control.worker_ended(i);
-    });
-  }
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  return threads;
-}
-
 // Tells systemd (Type=notify) that clients can connect. `systemctl start` waits for this message.
 // If the node exits first, `systemctl start` reports an error.
 void tell_supervisor_ready() {
@@ -125,6 +104,10 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
   process.memory_bytes = usable_memory_bytes();
   if (const Outcome made = make_rings(settings->node, process.rings); !made.ok()) {
     return fail_start(made.error().message);
+  }
+  WorkerThreads threads;
+  if (const Outcome started = threads.open(settings->node.workers); !started.ok()) {
+    return fail_start(started.error().message);
   }
   std::optional<Membership> membership;
   if (settings->cluster) {
@@ -176,7 +159,10 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
   process.applied.set_workers(settings->node.workers,
                               [&process](unsigned i) { process.workers[i]->wake(); });
 
-  std::vector<std::thread> threads = start_workers(process, control);
+  threads.run([&process, &control](size_t i) {
+    process.workers[i]->run(process.rings.empty() ? nullptr : process.rings[i].get());
+    control.worker_ended(i);
+  });
   for (const std::string& endpoint : endpoints) {
     std::printf("azimuth ready listen=%s node=%s\n", endpoint.c_str(), settings->node.id.c_str());
   }
@@ -189,7 +175,7 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
                        {"cluster", settings->cluster ? settings->cluster->name : "none"},
                        {"workers", settings->node.workers}});
   control.run(redis);
-  for (std::thread& thread : threads) thread.join();
+  threads.join();
   remove_socket_files(listening);
   return 0;
 }

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "health/base/lookup.h"
+#include "proxy/base/no_thread.h"
 
 namespace azimuth {
 namespace {
@@ -54,7 +55,7 @@ void NameLookup::start(const Endpoint& endpoint) {
   try {
     std::thread(ask).detach();
   } catch (const std::system_error& no_thread) {
-    question_->answer.error = no_thread.what();
+    question_->answer.error = why_no_thread(no_thread);
     question_->answered.store(true, std::memory_order_release);
   }
 }

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/net/openssl.h"
 #include "proxy/net/tls_faults.h"
 #include "proxy/net/wire.h"
@@ -318,7 +319,8 @@ bool HandshakeThread::enter(uv_loop_t* loop, TlsSession& session) {
   try {
     // The new thread inherits the worker's signal mask, which blocks all signals.
     if (!thread_.joinable()) thread_ = std::thread(&HandshakeThread::run, this);
-  } catch (const std::system_error&) {
+  } catch (const std::system_error& no_thread) {
+    log_no_thread("TLS handshakes", no_thread);
     return false;
   }
   if (away_++ == 0) {

@@ -12,6 +12,7 @@
 #include "health/shards/placement_report.h"
 #include "health/shards/shard_survey.h"
 #include "proxy/base/clock.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/doctor_server.h"
 #include "session/reply_framer.h"
@@ -152,7 +153,12 @@ class FollowedExam {
         visit(visits_[i]);
     };
     std::vector<std::jthread> threads(std::min(kVisitsAtOnce, visits_.size() - next));
-    for (std::jthread& each : threads) each = std::jthread(work);
+    try {
+      for (std::jthread& each : threads) each = std::jthread(work);
+    } catch (const std::system_error& no_thread) {
+      log_no_thread("asking servers at once", no_thread);
+      work();
+    }
   }
 
   // Returns the map that a starting node would use, or null if it would have none.

@@ -3,6 +3,7 @@
 # load: 5 s, 25 % of a core
 import contextlib
 import ctypes
+import functools
 import json
 import os
 import resource
@@ -115,6 +116,15 @@ def a_ring_that_was_asked_for_and_is_forbidden_ends_the_start(stage: Stage) -> N
     with started(stage, "io_uring", seccomp.forbid_io_uring) as (node, _, _):
         log = node.communicate(timeout=60)[1]
         assert node.returncode == 1 and "node.io is io_uring, but a seccomp profile" in log, log
+
+
+@only_azimuth
+def a_thread_that_is_refused_ends_the_start_with_its_cause(stage: Stage) -> None:
+    for verdict, advice in ((seccomp.FAIL_WITH_EPERM, "ENOSYS"), (seccomp.FAIL_WITH_EAGAIN, "TasksMax")):
+        with started(stage, "epoll", functools.partial(seccomp.forbid, seccomp.CLONE3, verdict)) as (node, _, _):
+            log = node.communicate(timeout=60)[1]
+            assert node.returncode == 1 and "cannot start a thread" in log and advice in log, log
+    assert io_in_use(stage, "epoll", lambda: seccomp.forbid(seccomp.CLONE3, seccomp.FAIL_WITH_ENOSYS)) == "epoll"
 
 
 if __name__ == "__main__":

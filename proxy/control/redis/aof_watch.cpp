@@ -12,6 +12,8 @@
 #include <thread>
 #include <utility>
 
+#include "proxy/base/no_thread.h"
+
 namespace azimuth {
 namespace {
 
@@ -81,8 +83,8 @@ void AofWatch::start_look(const InfoFields& info, merge::AofSettings settings) {
   try {
     std::thread(std::move(task)).detach();
     thread_ = std::move(result);
-  } catch (const std::system_error&) {
-    return;  // no thread could be started, so the last verdict stays
+  } catch (const std::system_error& no_thread) {
+    log_no_thread("looking at the AOF", no_thread);  // the last verdict stays
   }
 }
 

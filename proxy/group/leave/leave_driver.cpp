@@ -14,6 +14,7 @@
 #include "health/redis/replica_buffer.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/net/host_addresses.h"
 #include "session/checkpoint.h"
@@ -442,7 +443,7 @@ void LeaveDriver::turn(Instant now, const leave::Sight& sight, bool piloted) {
     thread_ = std::async(std::launch::async, run_leave_job, *next_job_, with, stop_.get_token());
     next_job_.reset();
   } catch (const std::system_error& no_thread) {
-    log_warning("leave_failed", {{"reason", no_thread.what()}});
+    log_warning("leave_failed", {{"reason", why_no_thread(no_thread)}});
   }
 }
 

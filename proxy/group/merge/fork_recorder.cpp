@@ -8,6 +8,7 @@
 #include "conf/defects.h"
 #include "health/leadership/loaded_data.h"
 #include "health/replication/checkpoints.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/appended.h"
 #include "proxy/merge/shared_end.h"
@@ -95,7 +96,8 @@ void ForkRecorder::start(Instant now, RedisControl& redis, const Reading& readin
                       redis.settings().username, redis.settings().password);
   try {
     thread_ = std::async(std::launch::async, reading, server);
-  } catch (const std::system_error&) {
+  } catch (const std::system_error& no_thread) {
+    log_no_thread("recording a failover", no_thread);
     retry_at_ = now + kRecordRetryPause;
   }
 }

@@ -15,6 +15,7 @@
 #include "health/leadership/group_state.h"
 #include "health/leadership/loaded_data.h"
 #include "proxy/base/log.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/group/history/quorum_only_keeper.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/net/socket.h"
@@ -515,7 +516,7 @@ void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
       }
     });
   } catch (const std::system_error& no_thread) {
-    on_failure(sight.now, no_thread.what());
+    on_failure(sight.now, why_no_thread(no_thread));
   }
 }
 

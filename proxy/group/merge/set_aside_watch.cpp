@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "proxy/base/log.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/merge/losers_ledger.h"
 #include "proxy/merge/tail_file.h"
 
@@ -90,9 +91,14 @@ void SetAsideWatch::advance(Instant now) {
     look_at_ = now + std::max(kRecountPause, now - began_);
   }
   if (now < look_at_ || !(due_ || open().value_or(SetAside{}).any())) return;
-  due_ = false;
   began_ = now;
-  thread_ = std::async(std::launch::async, look, data_dir_, seen_, news_, stop_.get_token());
+  try {
+    thread_ = std::async(std::launch::async, look, data_dir_, seen_, news_, stop_.get_token());
+    due_ = false;
+  } catch (const std::system_error& no_thread) {
+    log_no_thread("reading the conflict log", no_thread);
+    look_at_ = now + kRecountPause;
+  }
 }
 
 SetAsideWatch::Seen SetAsideWatch::look(const std::filesystem::path& data_dir, const Seen& seen,
