@@ -282,7 +282,7 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs) {
   if (!found) {
     return problem_of(
         "redis_down", subject, "redis.command cannot be run: there is no " + program,
-        "install it (on Debian: `sudo apt install redis-server`), or write its whole path");
+        "install your system's package of Redis or Valkey, or write the program's whole path");
   }
   if (!node_runs) return fine("redis_down", subject, "this node will start " + program + " itself");
   return problem_of("redis_down", subject, "this node's " + program + " does not run",

@@ -32,6 +32,9 @@ constexpr std::size_t kPortPasswordBytes = 16;
 // An empty Redis already uses a few MiB, so a smaller limit is surely a mistaken unit.
 constexpr std::uint64_t kMaxmemoryBytesMin = 16 * kMiB;
 constexpr const char* kDailyTimer = "azimuth-backup.timer";
+// The units of the distributions' packages, as in azimuth.service.
+constexpr std::string_view kRedisUnits[] = {"redis-server.service", "valkey-server.service",
+                                            "redis.service", "valkey.service", "redis6.service"};
 constexpr const char* kOvercommitFile = "/etc/sysctl.d/90-azimuth.conf";
 
 void tell_done(const std::string& text) {
@@ -134,7 +137,7 @@ void switch_off_unused_redis() {
   std::ifstream groups("/proc/" + pid + "/cgroup");
   for (std::string line; std::getline(groups, line);) {
     const std::string unit = line.substr(line.rfind('/') + 1);
-    if (unit != "redis-server.service" && unit != "valkey-server.service") continue;
+    if (!std::ranges::contains(kRedisUnits, unit)) continue;
     if (!switch_unit(unit, false)) break;
     return tell_done("Switched off " + unit + ", whose Redis was empty and unused.");
   }

@@ -54,9 +54,9 @@ struct Found {
   }
 };
 
-// Returns "redis-server" or else "valkey-server" if it is on the PATH, or "" if neither is.
+// Returns the first server that is on the PATH, or "" if none is. The last name is Amazon Linux's.
 std::string installed_server() {
-  for (const char* program : {"redis-server", "valkey-server"}) {
+  for (const char* program : {"redis-server", "valkey-server", "redis6-server"}) {
     if (can_be_run(program)) return program;
   }
   return {};
@@ -241,8 +241,8 @@ RedisChoice own_redis(const Login& login) {
   const std::string program = installed_server();
   if (program.empty()) {
     throw Refusal(
-        "there is no redis-server on the PATH: install it (apt install redis-server), or name a "
-        "running one with --redis ADDR");
+        "there is no redis-server on the PATH: install your system's package of Redis or Valkey, "
+        "or name a running one with --redis ADDR. Note that sudo may have a shorter PATH");
   }
   return {std::nullopt, program, login, !login.password.empty()};
 }

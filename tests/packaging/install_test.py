@@ -29,6 +29,9 @@ def the_binary_has_the_projects_version_and_the_unit_names_it(stage: harness.Sta
     version = re.findall(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[0]
     assert run(prefix / "bin/azimuth", "--version", cwd="/") == f"azimuth {version}\n"
     assert f'ExecStart="{prefix}/bin/azimuth" run' in (prefix / "lib/systemd/system/azimuth.service").read_text()
+    for template in ("redis-server", "valkey-server", "redis", "valkey"):
+        drop_in = prefix / f"lib/systemd/system/{template}@.service.d/before-azimuth.conf"
+        assert "\nBefore=azimuth.service\n" in drop_in.read_text()
 
 
 @test

@@ -86,6 +86,8 @@ def check_unit():
                       ("StartLimitIntervalSec=0", "... however long that takes"),
                       ("KillMode=process", "azimuth ends its own Redis, after the hand-over"),
                       ("OOMPolicy=continue", "... and starts it again"),
+                      ("SystemCallErrorNumber=ENOSYS", "threads start where systemd does not know clone3"),
+                      ("After=redis.service valkey.service redis6.service", "Redis stops last beyond Debian too"),
                       ("RestartPreventExitStatus=2", "... but wrong settings are not started again")):
         check(line in lines, f"{why}: {line}")
     check(not any(line.startswith("ProtectProc") for line in lines), "azimuth can see that a Redis is frozen")

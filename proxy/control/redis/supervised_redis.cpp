@@ -337,11 +337,12 @@ Outcome SupervisedRedis::spawn() {
     return started;
   }
   if (started.error().code != ErrorCode::kUnavailable) return started;
-  return system_fault(started.error().message +
-                      (words[0].find(' ') != std::string::npos
-                           ? "; write each word of redis.command in quotes of its own"
-                           : "; correct redis.command, or install it, on Debian: apt-get install "
-                             "redis-server"));
+  return system_fault(
+      started.error().message +
+      (words[0].find(' ') != std::string::npos
+           ? "; write each word of redis.command in quotes of its own"
+           : "; correct redis.command, or install your system's package of Redis (on "
+             "Debian: apt-get install redis-server)"));
 }
 
 // Waits until no earlier Redis holds the files. If the previous azimuth was killed, its Redis may
