@@ -425,6 +425,7 @@ void RedisPilot::finish_round(Instant now) {
   update_facts(now);
   size_backlog(now);
   watch_copies(now);
+  watch_dials(now);
   if (connection_.asked.empty()) decide(now);
   if (connection_.asked.empty() && answered_ != orders_) ask_round(now, false);
   round_due_ = connection_.poll_at = now + poll_interval(now);

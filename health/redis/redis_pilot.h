@@ -26,6 +26,7 @@
 #include "health/base/event.h"
 #include "health/redis/backlog_size.h"
 #include "health/redis/checkpoint_reader.h"
+#include "health/redis/dial_watch.h"
 #include "health/redis/format_reader.h"
 #include "health/redis/local_redis.h"
 #include "health/redis/redis_pilot_settings.h"
@@ -157,6 +158,10 @@ class RedisPilot {
   // `offset`. The tap shows this sooner and more exactly than INFO does.
   void on_applied(Instant now, std::uint64_t offset);
   void on_copy(CopyStep step);
+  // Call when Redis has connected to the stand-in, or to the tunnel to an external source.
+  void on_dialed() { process_.dials.on_dialed(); }
+  // Call before on_stand_in_port(0) if the stand-in's time has run out without a connection.
+  void on_stand_in_missed(Instant now);
   void on_tick(Instant now, std::uint64_t random);
   // Makes the next round due now, if it is due soon (health/base/beat.h).
   void on_beat(Instant now);
@@ -188,6 +193,8 @@ class RedisPilot {
   // Returns why the pilot cannot control Redis (an ACL, a renamed command, a protected setting),
   // with advice. Empty if there is no trouble.
   const RedisTrouble& trouble() const { return trouble_; }
+  // See DialWatch::missed_port().
+  std::uint16_t missed_port(Instant now) const { return process_.dials.missed_port(now); }
 
  private:
   // The two values that the pilot gives min-replicas-to-write. kFencedCount demands more replicas
@@ -287,6 +294,7 @@ class RedisPilot {
     bool appends = false;       // Redis appends to an AOF that holds all of its data
     bool fence_moved = false;   // azimuth has changed min-replicas-to-write
     bool told_unsaved = false;  // redis_keeps_nothing was logged
+    DialWatch dials = {};
   };
 
   // redis_pilot.cpp
@@ -316,6 +324,9 @@ class RedisPilot {
   std::optional<ReplicaLimit> due_replica_limit() const;
   void change_replica_limit(Instant now);
   void watch_copies(Instant now);
+  std::uint16_t unconnected_port() const;
+  void watch_dials(Instant now);
+  void tell_missed(std::uint16_t port);
   bool excuses_silence(Instant now);
   bool follows_steadily(Instant now) const;
   bool is_behind() const;  // false if the primary's offset is unknown

@@ -32,6 +32,10 @@ constexpr Duration kRetryRefused = milliseconds(5000);
 constexpr Duration kTapRefusedFor = milliseconds(10000);
 constexpr Duration kTellTroubleAgain = milliseconds(10000);
 
+bool has_connection(RedisLink link) {
+  return link != RedisLink::kConnect && link != RedisLink::kConnecting;
+}
+
 }  // namespace
 
 bool RedisPilot::parked() const {
@@ -127,9 +131,38 @@ void RedisPilot::watch_divergence(Instant now, LocalRedis& next) {
   copy_at_ = now + copy_pauses_.next(next.offset);
 }
 
+// --- whether Redis connects to its tunnel
+
+// Returns source_port() if Redis has been pointed at it, and is free to connect but has not.
+std::uint16_t RedisPilot::unconnected_port() const {
+  const bool should = effective() == OrderKind::kFollow && dials_source() && !known_.loading;
+  return facts_.alive && should && !has_connection(known_.link) ? source_port() : std::uint16_t{0};
+}
+
+void RedisPilot::watch_dials(Instant now) {
+  if (dials_source() && has_connection(known_.link)) return on_dialed();
+  const std::uint16_t before = missed_port(now);
+  process_.dials.on_poll(now, unconnected_port());
+  if (const std::uint16_t after = missed_port(now); after != before) tell_missed(after);
+}
+
+void RedisPilot::on_stand_in_missed(Instant now) {
+  // Later releases connect at once, but Redis 6.0 waits for its timer, which a busy Redis delays.
+  const std::uint16_t port = unconnected_port();
+  if (port == 0 || known_.version.starts_with("6.0.")) return;
+  process_.dials.on_missed(now, port);
+  tell_missed(port);
+}
+
+void RedisPilot::tell_missed(std::uint16_t port) {
+  emit("redis_not_connecting", not_connecting_text(port) + "; " + std::string(kNotConnectingAdvice),
+       LogLevel::kError);
+}
+
 // --- full copies
 
 void RedisPilot::on_copy(CopyStep step) {
+  on_dialed();
   process_.copy_delivered = step == CopyStep::kDelivered;
   if (step != CopyStep::kBegun || ++process_.copies_begun < kRepeatedCopiesMin) return;
   emit("copies_repeat",

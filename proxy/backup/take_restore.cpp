@@ -27,12 +27,14 @@
 #include "conf/endpoint.h"
 #include "conf/units.h"
 #include "health/leadership/choice.h"
+#include "health/redis/dial_watch.h"
 #include "health/redis/server_release.h"
 #include "proxy/backup/draft_file.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/backup/rdb_check.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/no_thread.h"
 #include "proxy/base/random.h"
 #include "proxy/group/group.h"
 #include "proxy/group/redis/blocking_socket.h"
@@ -55,6 +57,15 @@ struct Rdb {
   std::function<std::string(std::uint64_t offset, std::size_t most)> read;
 };
 
+// Returns the thread or future that `start` makes, or throws a Failure that says why there is none.
+auto must_start(const auto& start) {
+  try {
+    return start();
+  } catch (const std::system_error& no_thread) {
+    throw Failure(why_no_thread(no_thread));
+  }
+}
+
 // A fake primary on a loopback port, which serves one full resync. It runs on its own thread,
 // because a Redis that loads from a socket answers INFO only while bytes keep arriving.
 class OneCopyPrimary {
@@ -66,12 +77,14 @@ class OneCopyPrimary {
     if (listener_.fd < 0) {
       throw Failure("no port on 127.0.0.1: " + std::generic_category().message(-listener_.fd));
     }
-    thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+    thread_ = must_start(
+        [this] { return std::jthread([this](const std::stop_token& stop) { run(stop); }); });
   }
 
   std::uint16_t port() const { return local_address(listener_.fd).port(); }
   const std::string& replid() const { return replid_; }
   std::uint64_t sent() const { return sent_; }
+  bool was_dialed() const { return dialed_; }
   // Returns true once the connection on which Redis received the file has ended.
   bool ended() const { return ended_; }
 
@@ -81,6 +94,7 @@ class OneCopyPrimary {
       pollfd waiting{listener_.fd, POLLIN, 0};
       const int fd = ::poll(&waiting, 1, kAcceptPollMs) > 0 ? accept_from(listener_.fd) : -1;
       if (fd < 0) continue;
+      dialed_ = true;
       try {
         BlockingSocket socket("Redis", stop, adopter_of(fd, around_.tunnel), kLongPatience);
         asked = shake_hands(socket);
@@ -125,7 +139,7 @@ class OneCopyPrimary {
   const OwnedFd listener_;
   const std::string replid_ = random_hex(kReplidBytes);
   std::atomic<std::uint64_t> sent_{0};
-  std::atomic<bool> ended_{false};
+  std::atomic<bool> dialed_{false}, ended_{false};
   std::jthread thread_;
 };
 
@@ -197,6 +211,10 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
     if (info.text("master_replid") == primary.replid() && info.number("loading") == 0) return info;
     if (ended) throw Failure("the Redis of " + node + " cannot load the file; its log says why");
     if (primary.sent() == 0 && clock_now() - began > kDialsWithin) {
+      if (!primary.was_dialed()) {
+        throw Failure("at " + node + ", " + not_connecting_text(primary.port()) + "; " +
+                      std::string(kNotConnectingAdvice));
+      }
       throw Failure("the Redis of " + node + " does not ask for the file; its log says why");
     }
     if (is_backup) job.client.report("loading into " + node, primary.sent() * 100 / rdb.size);
@@ -206,11 +224,13 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
 // Makes the local Redis load an empty file, and waits until its old data is freed.
 void drop_old_data(const Job& job) {
   // Redis may be silent meanwhile. So another thread waits for it, and this one tells the client.
-  std::future<void> emptied = std::async(std::launch::async, [&job] {
+  const auto load_empty = [&job] {
     merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
     const auto read_empty = [](std::uint64_t, std::size_t) { return std::string(kEmptyRdb); };
     give_copy(job, redis, {kEmptyRdb.size(), read_empty}, false);
-  });
+  };
+  std::future<void> emptied =
+      must_start([&] { return std::async(std::launch::async, load_empty); });
   StepMeter meter;
   while (emptied.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready)
     job.follow_step(job.around.node, meter, {StepStage::kFlush});

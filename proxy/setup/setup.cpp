@@ -18,6 +18,7 @@
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "health/leadership/group_state.h"
+#include "health/operations/dial_finding.h"
 #include "health/operations/takeover.h"
 #include "health/replication/long_step.h"
 #include "proxy/base/clock.h"
@@ -29,6 +30,7 @@
 #include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/setup/aof_grant.h"
+#include "proxy/setup/dial_check.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/launch.h"
 #include "proxy/setup/member_fetch.h"
@@ -231,6 +233,10 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     if (is_member(status, plan) || says(source, "stage", TakeoverStage::kFollowing)) return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     if (why == "-") why = "its Redis is not in sync with the primary";
+    for (const Json& each : member(status, "findings")) {
+      if (text_of(each, "name") == kNotConnectingFinding)
+        return system_fault(text_of(each, "text") + "; " + text_of(each, "advice"));
+    }
     if (says(status, "role", NodeRole::kRemoved)) break;
     // A firewall may block UDP to the node's gossip port. The earlier UDP test in survey_cluster()
     // cannot detect that, because the test received its replies on another port.
@@ -291,6 +297,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   if (!plan.model.name.empty())
     make_alike(plan, options.force, !plan.redis.address && !options.no_start);
   const Settings settings = complete(plan);
+  if (!plan.founds && !options.no_start) check_dial_at_joiner(plan.redis);
   ::unsetenv("REDISCLI_AUTH");  // keep the node and its Redis from inheriting these secrets
   ::unsetenv("AZIMUTH_TOKEN");
   Files files(home);
@@ -432,6 +439,7 @@ int run_init(const Options& given) {
   if (move) move->adapt(plan);
   plan_production(options.production, home, plan);
   const Settings settings = complete(plan);
+  if (!options.no_start) check_dial_at_primary(plan.redis, options.force);
   if (move) move->check(plan, settings, home);
   const Token token = must(token_of(settings, plan.key));
   if (plan.source) plan.model = source_model(*plan.source, settings);

@@ -372,6 +372,65 @@ TEST_CASE("following: by this epoch's tunnel port and no other") {
   CHECK(s.sent("REPLICAOF 127.0.0.1 1235"));
 }
 
+TEST_CASE("a Redis that does not connect to its tunnel is reported, unless it has a reason") {
+  Story s;
+  s.pass(0);
+  s.order(OrderKind::kFollow, 5, "a1", "L");
+  s.pilot.on_tunnel_port(s.now, {5, 1234});
+  s.settle();
+  s.redis.link = GENERATE("connect", "connecting");
+  s.pass(4000);
+  REQUIRE(s.pilot.missed_port(s.now) == 0);
+  SECTION("it never connects") {
+    s.pass(1500);
+    CHECK(s.pilot.missed_port(s.now) == 1234);
+    s.pass(700'000);
+    CHECK(s.pilot.missed_port(s.now) == 1234);
+    CHECK(std::ranges::count(s.events, "redis_not_connecting", &Event::name) == 1);
+    s.redis.link = "handshake";
+    s.pass(200);
+    CHECK(s.pilot.missed_port(s.now) == 0);
+    return;
+  }
+  SECTION("the tunnel holds its connection") { s.redis.link = "handshake"; }
+  SECTION("it loads") { s.redis.loading = true; }
+  SECTION("a script runs") { s.redis.errors["INFO"] = "BUSY Redis is busy running a script"; }
+  SECTION("it is silent") { s.silent = true; }
+  SECTION("the tunnel ends each connection at once") {
+    for (int i = 0; i < 20; ++i) {
+      s.pilot.on_copy(CopyStep::kDisconnected);
+      s.pass(1000);
+    }
+    CHECK_FALSE(s.told("redis_not_connecting"));
+    return;
+  }
+  s.pass(20'000);
+  CHECK_FALSE(s.told("redis_not_connecting"));
+}
+
+TEST_CASE("a few slow polls do not show that Redis cannot connect") {
+  DialWatch watch;
+  Instant now{1000};
+  for (int i = 0; i < 20; ++i) watch.on_poll(now = now + seconds(2), 1234);
+  CHECK(watch.missed_port(now) == 0);
+}
+
+TEST_CASE("a new primary that does not connect to the stand-in is reported for a while") {
+  Story s;
+  s.redis.version = GENERATE("6.0.16", "7.0.15");
+  s.pass(0);
+  s.pilot.set_order(s.now, {OrderKind::kLead, 1, {}, {}}, ResumePlan{});
+  s.pilot.on_stand_in_port(s.now, 4321);
+  s.settle();
+  s.redis.link = "connect";
+  s.pass(1300);
+  s.pilot.on_stand_in_missed(s.now);
+  s.pilot.on_stand_in_port(s.now, 0);
+  s.pass(1000);
+  CHECK(s.pilot.missed_port(s.now) == (s.redis.version == "7.0.15" ? 4321 : 0));
+  CHECK(s.pilot.missed_port(s.now + seconds(600)) == 0);
+}
+
 TEST_CASE("a leader whose lineage is not known yet is dialled, and not followed") {
   Story s;
   s.lead(5);

@@ -38,7 +38,10 @@ RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
       random_(std::random_device{}()),
       client_(loop, client_hooks(), kControlReplyBytesMax, kElementsMax),
       tap_(loop, tap_hooks()),
-      stand_in_(loop, [this] { on_stand_in_port(0); }) {
+      stand_in_(loop, [this] {
+        stand_in_.was_dialed() ? pilot_.on_dialed() : pilot_.on_stand_in_missed(clock_now());
+        on_stand_in_port(0);
+      }) {
   pilot_.set_login(settings.username, settings.password);
   client_.set_login(settings.username, settings.password);
 }

@@ -24,6 +24,7 @@ std::uint16_t StandInPrimary::open(const ResumePlan& plan) {
   const int fd = listen_on(*numeric_address(tcp_endpoint("127.0.0.1", 0)), 0);
   if (fd < 0) return 0;
   plan_ = plan;
+  was_dialed_ = false;
   listener_.open(loop_, fd, [this](int accepted) { on_accept(accepted); });
   deadline_.open(loop_, [this] { finish(); });
   deadline_.start(kStandInMs);
@@ -43,6 +44,7 @@ void StandInPrimary::finish() {
 
 void StandInPrimary::on_accept(int fd) {
   listener_.close();
+  was_dialed_ = true;
   input_.clear();
   continued_ = false;
   connecting_ = tls_ != nullptr;

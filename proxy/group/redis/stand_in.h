@@ -29,6 +29,8 @@ class StandInPrimary {
   // Returns the port that Redis should replicate from, or 0 if none can be opened.
   std::uint16_t open(const ResumePlan& plan);
   void cancel();
+  // Whether Redis has connected since the last open().
+  bool was_dialed() const { return was_dialed_; }
 
  private:
   void on_accept(int fd);
@@ -44,7 +46,7 @@ class StandInPrimary {
   Acceptor listener_;
   PolledSocket socket_;
   std::string input_;
-  bool connecting_ = false, continued_ = false;
+  bool connecting_ = false, continued_ = false, was_dialed_ = false;
 };
 
 }  // namespace azimuth

@@ -59,6 +59,7 @@ void SourceTunnel::cut() {
 }
 
 void SourceTunnel::on_accept(int fd) {
+  dialed_ = true;
   if (address_.size == 0) return turn_away(fd, {});
   cut();
   tune(fd, 0);

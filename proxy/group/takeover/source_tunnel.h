@@ -13,6 +13,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "health/replication/ack_filter.h"
 #include "proxy/group/redis/redis_socket.h"
@@ -34,6 +35,8 @@ class SourceTunnel {
   // Returns why the source refused the last PSYNC, or an empty string if the source accepted that
   // PSYNC.
   const std::string& refusal() const { return refusal_; }
+  // Returns whether Redis has connected since the last call.
+  bool take_dialed() { return std::exchange(dialed_, false); }
 
  private:
   void on_accept(int fd);
@@ -50,6 +53,7 @@ class SourceTunnel {
   RedisSocket replica_, source_;
   AckFilter requests_;
   bool asks_sync_ = false;  // PSYNC has been sent, and not answered
+  bool dialed_ = false;
   std::string refusal_;
 };
 
