@@ -5,6 +5,7 @@
 // The process
 {"not_stepped_down", "{} is stopping without a switchover"},
 {"drain_stuck", "{} could not finish its clients' requests before it stopped"},
+{"thread_not_started", "{} could not start a thread"},
 {"drain_cut_short", "{} was told to stop at once"},
 {"setting_needs_restart", "{} needs a restart for a changed setting"},
 {"reload_refused", "{} keeps its old settings"},
@@ -54,6 +55,7 @@
 {"redis_stands_still", "Redis is suspended or waits for its disk at {}"},
 {"redis_writes_fail", "Redis refuses writes at {}"},
 {"redis_login_refused", "Redis refuses the login of {}"},
+{"redis_not_connecting", "The Redis of {} does not connect to its replication port"},
 {"redis_refused", "Redis refuses the health checks of {}"},
 {"redis_trouble", "{} cannot control its Redis"},
 {"checkpoints_refused", "{} cannot store its replication offset in Redis"},
