@@ -245,6 +245,13 @@ Findings network_findings(const NetworkSight& sight) {
     const std::string text = voter + " is missing: this node has not heard from it";
     add(or_remove(voter, problem_of("missing", voter, text, "start it" + std::string(kBySystemd))));
   }
+  // Only a warning, because the cluster serves and fails over as well without such a member.
+  for (const std::string& member : sight.absent_non_voters) {
+    const std::string text =
+        member + " is missing: it has no vote, but a restart of all voters may wait for it";
+    const std::string advice = "start it" + std::string(kBySystemd);
+    add(or_remove(member, warning_of("missing", member, text, advice)));
+  }
   if (!sight.unreached_by.empty() && !explained) {
     add(problem_of(
         "tcp_blocked", sight.advertise,

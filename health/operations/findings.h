@@ -85,6 +85,8 @@ struct NetworkSight {
   // The nodes that report that they cannot connect to this node.
   std::vector<std::string> unreached_by = {};
   std::vector<NodeRecord> records = {};  // the latest gossip records of this node and of `others`
+  // Members without a vote that are not running, and that nobody has removed.
+  std::vector<std::string> absent_non_voters = {};
 };
 Findings network_findings(const NetworkSight& sight);
 // Improves the advice in `finding`, which is the node_finding() of `node`. Heavy packet loss or a
