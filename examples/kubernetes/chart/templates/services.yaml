@@ -1,6 +1,8 @@
 {{- $name := include "azimuth.name" . -}}
 {{- $service := .Values.service | default dict -}}
 {{- $near := semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version -}}
+{{- /* PreferClose is the deprecated name, and the only one that Kubernetes takes by default before 1.34. */ -}}
+{{- $sameZone := semverCompare ">=1.34.0-0" .Capabilities.KubeVersion.Version | ternary "PreferSameZone" "PreferClose" -}}
 {{- /*
 Pods from older charts can be selected only by the label `app`, which an application's pods may share. The target ports are
 given by name, so such a pod gets no traffic unless it has a port of the same name.
@@ -21,7 +23,7 @@ spec:
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
   {{- if $near }}
-  trafficDistribution: PreferClose
+  trafficDistribution: {{ $sameZone }}
   {{- end }}
   {{- /* Some load balancers reject affinity. The field is omitted, so that one which was set by hand stays. */}}
   {{- if or $service.sessionAffinity (ne ($service.type | default "") "LoadBalancer") }}
@@ -38,7 +40,7 @@ kind: Service
 metadata: {{- include "azimuth.metadata" (list . "-sentinel") | nindent 2 }}
 spec:
   {{- if $near }}
-  trafficDistribution: PreferClose
+  trafficDistribution: {{ $sameZone }}
   {{- end }}
   {{- include "azimuth.affinity" $service.sessionAffinity | nindent 2 }}
   selector: {{ $pods }}
