@@ -207,6 +207,14 @@ groups:
           summary: "The clock of {{ $labels.instance }} is ahead of the primary's"
           description: "Its replica answers no reads. Check NTP on both machines."
 
+      - alert: AzimuthSecretRefused
+        expr: azimuth_secrets_refused > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not renew a certificate, password or key"
+          description: "`azimuth status` there says why. Correct the file before that node restarts."
+
       - alert: AzimuthCertificateExpires
         # The second operand is for nodes of a release that lacks the first metric.
         expr: >-

@@ -70,6 +70,8 @@ HISTORIES = [
     ({"azimuth_clock_ahead_seconds": "2x20"}, ["ClockAhead"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1e6x20"}, ["CertificateExpires"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "2e6x20"}, []),
+    ({"azimuth_secrets_refused": "1x20"}, ["SecretRefused"]),
+    ({"azimuth_secrets_refused": "1x5 0x14"}, []),
     # A short-lived certificate is always close to expiry, so it must fire the alert only once its renewal is overdue.
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "3600x20",
       "azimuth_tls_certificate_renew_by_timestamp_seconds": "2880x20"}, []),
