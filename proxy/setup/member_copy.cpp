@@ -14,6 +14,8 @@
 namespace azimuth::setup {
 namespace {
 
+constexpr const char* kServiceRunDir = "/run/azimuth/";  // RuntimeDirectory of azimuth.service
+
 bool is_tcp_resp(const ListenSettings& listener) {
   return listener.protocol == Protocol::kResp && listener.address.kind == Endpoint::Kind::kTcp;
 }
@@ -79,9 +81,10 @@ class Counterparts {
                        std::vector<std::string>& remarks) const {
     Endpoint own;
     if (theirs.kind == Endpoint::Kind::kUnix) {
-      // Only data_dir is known to exist, and to be writable by the service.
-      own = unix_endpoint(plan_.paths.data_dir + "/" +
-                          theirs.path.substr(theirs.path.rfind('/') + 1));
+      // Only data_dir and the service's own folder are known to exist, and to be writable.
+      const std::string name = theirs.path.substr(theirs.path.rfind('/') + 1);
+      const bool is_kept = machine_.has_service && theirs.path == kServiceRunDir + name;
+      own = is_kept ? theirs : unix_endpoint(plan_.paths.data_dir + "/" + name);
     } else {
       const std::optional<std::string> host = host_for(theirs);
       own = tcp_endpoint(host.value_or("127.0.0.1"), port_for(theirs, keeps_port));

@@ -29,6 +29,7 @@ struct ThisMachine {
   std::string host;
   bool has_base_port = false;       // true if --base-port was given
   bool replaces_listeners = false;  // true with --sentinel-conf, which makes its own
+  bool has_service = false;         // true if the node will run as azimuth.service
 };
 
 // Fills in `plan`, which already has this machine's paths and usual addresses. Returns sentences

@@ -486,7 +486,8 @@ int run_join(const Options& given) {
   const CopiedMember model = fetch_member(token, survey, given_password(options.redis));
   const std::vector<std::string> remarks =
       copy_here(plan, model,
-                {address_towards(contact), options.base_port != kUsualBasePort, move.has_value()});
+                {address_towards(contact), options.base_port != kUsualBasePort, move.has_value(),
+                 has_service(home)});
   const bool is_exposed = !std::ranges::all_of(plan.listeners, is_loopback, &Listener::address);
   plan.redis = choose_next_redis(options.redis, {model.answer.username, model.answer.password},
                                  is_exposed, replids);

@@ -189,6 +189,21 @@ def the_first_token_gives_a_new_member_the_present_ports_levels_and_passwords(st
 
 
 @only_azimuth
+def a_unix_socket_in_the_folder_of_the_service_keeps_its_path(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b = machines.add("a"), machines.add("b")
+        for machine in (a, b):
+            machine.run("install", "-d", "-o", "azimuth", "/run/azimuth")  # as systemd does
+        token = token_in(a.run("azimuth", "init"))
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+        edit(a, ("[admin]", '[[listen]]\naddress = "unix:/run/azimuth/clients.sock"\nunix_mode = 0o666\n[admin]'))
+        restart(a)
+        b.run("azimuth", "join", token)
+        assert b.run("redis-cli", "-s", "/run/azimuth/clients.sock", "PING", user=ORDINARY_USER,
+                     REDISCLI_AUTH=password) == "PONG\n"
+
+
+@only_azimuth
 def a_password_that_was_changed_beside_the_cluster_must_be_given(stage: Stage) -> None:
     with Machines(stage) as machines:
         a, b = machines.add("a"), machines.add("b")
