@@ -52,6 +52,7 @@ struct RedisSettings {
   std::string tls_server_name;  // empty: the host that is connected to
   // Certificates that are trusted as they are; as written (conf/fingerprint.h).
   std::vector<std::string> tls_fingerprints;
+  std::vector<std::string> unshared_users;  // may differ between followed servers
 
   friend bool operator==(const RedisSettings&, const RedisSettings&) = default;
 };

@@ -217,6 +217,11 @@ constexpr SettingRow kRows[] = {
             "changes.",
      .sample = "\"/run/secrets/redis-password\"",
      .text = TextRule::kPath},
+    {.name = "redis.unshared_users",
+     .field = field<&Settings::redis, &RedisSettings::unshared_users>,
+     .doc = "With Sentinels or a Redis Cluster, the ACL users that differ on purpose between a "
+            "primary and its replicas. `status`, `doctor` and the alerts leave them out.",
+     .sample = "[\"reports\"]"},
     {.name = "redis.connect_timeout_ms",
      .field = field<&Settings::redis, &RedisSettings::connect_timeout_ms>,
      .doc = "How long one attempt to connect to Redis may take.",

@@ -101,14 +101,6 @@ Rules rules_of(const Reply& fields) {
   return rules;
 }
 
-// Returns the number of successful calls of `command`, from an INFO line such as
-// cmdstat_acl|save:calls=2,usec=90,usec_per_call=45.00,rejected_calls=0,failed_calls=1
-std::uint64_t successes(std::string_view info, const std::string& command) {
-  const std::string_view stats = info_value(info, "cmdstat_" + command);
-  const std::uint64_t calls = leading_number(named_part(stats, "calls", ','));
-  return calls - std::min(calls, leading_number(named_part(stats, "failed_calls", ',')));
-}
-
 }  // namespace
 
 Value user_of(const Reply& reply) {
@@ -119,6 +111,14 @@ Value user_of(const Reply& reply) {
 Value setting_of(const Reply& reply) {
   if (reply.elements.size() != 2) return std::nullopt;
   return reply.elements[1].text;
+}
+
+// INFO has a line such as
+// cmdstat_acl|save:calls=2,usec=90,usec_per_call=45.00,rejected_calls=0,failed_calls=1
+std::uint64_t successes(std::string_view info, const std::string& command) {
+  const std::string_view stats = info_value(info, "cmdstat_" + command);
+  const std::uint64_t calls = leading_number(named_part(stats, "calls", ','));
+  return calls - std::min(calls, leading_number(named_part(stats, "failed_calls", ',')));
 }
 
 Memory::Saves saves_of(std::string_view info, bool has_acl_file) {

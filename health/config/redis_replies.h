@@ -25,6 +25,8 @@ Value user_of(const Reply& reply);
 // Returns the value in a reply to CONFIG GET of one setting, or nothing if there is no such
 // setting.
 Value setting_of(const Reply& reply);
+// Counts the successful calls of `command`, such as "acl|save", in INFO commandstats.
+std::uint64_t successes(std::string_view info, const std::string& command);
 // Counts the saves and loads of Redis's files in INFO commandstats. Redis 6 does not count
 // subcommands, so its counts are always zero. Without an ACL file, CONFIG REWRITE also saves the
 // users.
