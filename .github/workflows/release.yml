@@ -13,9 +13,29 @@ jobs:
   tests:
     uses: ./.github/workflows/tests.yml
 
+  manual:
+    runs-on: ubuntu-24.04
+    container: debian:trixie # The tests cover its MkDocs.
+    timeout-minutes: 15
+    steps:
+      - name: Install git, so that the checkout is a clone
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends git ca-certificates
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Build the site
+        run: |
+          . tests/packages.sh
+          azimuth_install "$AZIMUTH_SITE_PACKAGE"
+          examples/packaging/site/build.py --source "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME" build/site
+      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
+        with:
+          path: build/site
+          retention-days: 30 # as long as GitHub lets a failed job run again
+
   build:
     runs-on: ubuntu-24.04
-    container: debian:trixie
+    container: debian:forky # the first Debian with GCC 16
     timeout-minutes: 60
     steps:
       - name: Install git, so that the checkout is a clone
@@ -25,11 +45,14 @@ jobs:
           persist-credentials: false
       - name: Check that the tag is the project's version
         run: grep -F "project(azimuth VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
-      - name: Build the site
-        run: |
-          . tests/packages.sh
-          azimuth_install "$AZIMUTH_SITE_PACKAGE"
-          examples/packaging/site/build.py --source "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME" build/site
+      - name: Install micromamba, for CMake
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-version: 2.9.0-0
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
       - name: Build the archives, the packages and the image
         run: |
           git config --global --add safe.directory "$PWD"
@@ -46,13 +69,9 @@ jobs:
           name: dist
           path: build/dist
           if-no-files-found: error
-      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
-        with:
-          path: build/site
-          retention-days: 30 # as long as GitHub lets a failed job run again
 
   push:
-    needs: [tests, build]
+    needs: [tests, manual, build]
     runs-on: ubuntu-24.04 # This runner comes with Helm.
     timeout-minutes: 30
     concurrency: push-${{ github.ref }}

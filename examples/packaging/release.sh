@@ -7,8 +7,11 @@ usage() {
   cat <<'TEXT'
 usage: examples/packaging/release.sh DIR
 
-Runs on Debian 12 or later, on amd64. Installs what is missing (as root or with sudo), compiles in build/static,
-and leaves archives, Debian packages, an image, the licences and SHA256SUMS in DIR.
+Runs on Debian 14 (forky) or later, on amd64, which has GCC 16 for both architectures. Installs what is missing (as root
+or with sudo), compiles in build/static, and leaves archives, Debian packages, an image, the licences and SHA256SUMS in DIR.
+On an older Debian, run it in a new root file system:
+
+  sudo tests/packaging/fresh_machine.sh --suite forky --share DIR examples/packaging/release.sh /mnt
 TEXT
 }
 
@@ -22,8 +25,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 here=$PWD/examples/packaging
 . tests/packages.sh
 
-if ! grep -qx ID=debian /etc/os-release || [ "$(uname -m)" != x86_64 ]; then
-  azimuth_die "a release is made of Debian's packages, on amd64; run this in a container of Debian 13"
+if ! grep -qx ID=debian /etc/os-release || grep -qE '^VERSION_ID="1[0-3]"' /etc/os-release || [ "$(uname -m)" != x86_64 ]; then
+  azimuth_die "a release is made on Debian 14 (forky) for amd64: see --help. For a package for this system, run examples/packaging/build_deb.sh"
 fi
 mkdir -p "$out" 2>/dev/null || true
 [[ -d $out && -w $out ]] || azimuth_die "cannot write to $out; name another folder"

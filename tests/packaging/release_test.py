@@ -160,6 +160,13 @@ def archives_and_packages_have_one_static_binary_its_manual_and_the_licences(sta
 
 
 @test
+def the_binaries_ask_for_no_newer_kernel_than_rhel_8_has(stage: Stage) -> None:
+    for architecture in ARCHITECTURES:
+        (oldest,) = re.findall(r"OS: Linux, ABI: (\d+)\.(\d+)", run("readelf", "--notes", binary(architecture)))
+        assert tuple(map(int, oldest)) <= (4, 18), (architecture, oldest)
+
+
+@test
 def it_prints_its_version_in_an_empty_chroot(stage: Stage) -> None:
     root = new_folder()
     shutil.copy(binary("amd64"), root)
@@ -263,7 +270,8 @@ if __name__ == "__main__":
     run("sh", "-c", '. tests/packages.sh; azimuth_install qemu-user buildah $AZIMUTH_PUBLISH_TEST_PACKAGES',
         cwd=REPOSITORY)
     if not (release / "SHA256SUMS").exists():
-        subprocess.run([REPOSITORY / "examples/packaging/release.sh", release], check=True)
+        subprocess.run([HERE / "fresh_machine.sh", "--suite", "forky", "--worktree", "--share", release,
+                        "examples/packaging/release.sh /mnt"], check=True)
     if shutil.which("actionlint"):
         test(the_workflow_passes_actionlint)
     else:

@@ -28,7 +28,7 @@ def actionlint_finds_nothing(_: Stage) -> None:
 def each_part_is_published_only_after_the_tests_the_build_and_the_part_before_it(_: Stage) -> None:
     jobs = jobs_of("release.yml")
     writers = {name: job["needs"] for name, job in jobs.items() if "write" in job.get("permissions", {}).values()}
-    assert writers == {"push": ["tests", "build"], "publish": ["push"], "site": ["publish"]}
+    assert writers == {"push": ["tests", "manual", "build"], "publish": ["push"], "site": ["publish"]}
     assert jobs["tests"]["uses"] == "./.github/workflows/tests.yml"
     assert not any("if" in job or "continue-on-error" in job for job in jobs.values())
 
