@@ -53,6 +53,10 @@ class Linters(WithEmptyCache):
     def test_tsc(self) -> None:
         self.tells_apart("tsc", ".js", "/** @param {Card} card */ (card) => card.id;", "(card) => card.id;")
 
+    def test_the_status_page_keeps_to_es2022(self) -> None:
+        self.tells_apart("eslint", ".js", "/a/u.test('a');", "/a/v.test('a');")
+        self.tells_apart("tsc", ".js", "[1].at(0);", "[1].toSorted();")
+
     def test_clang_format(self) -> None:
         self.tells_apart("clang-format", ".h", "int* none;", "int  * none;")
 
