@@ -1,5 +1,5 @@
 // The BullMQ application of tests/e2e/queues.py:
-//   node bullmq.mjs add N | add - | work
+//   node bullmq.mjs add N | add - | work PROTOCOL
 // `add -` reads lines "NUMBER QUEUE", and prints each number when its job is added.
 import { appendFileSync, statSync } from "node:fs";
 import { dirname } from "node:path";
@@ -10,7 +10,7 @@ import { Redis } from "ioredis";
 
 const { REDIS_URL, GATE_FILE, DONE_FILE, QUEUE_TAG, LIBRARY_DEFAULTS, QUEUES = "test", LOCK_MS = 3000 } = process.env;
 const prefix = `${QUEUE_TAG}bull`;
-const [part, count] = process.argv.slice(2);
+const [part, argument] = process.argv.slice(2);
 const names = QUEUES.split(" ");
 const jobOptions = (number) => ({
   removed: { removeOnComplete: true },
@@ -43,7 +43,8 @@ async function note({ data: { number = -1 } }) {
   appendFileSync(DONE_FILE, `${number}\n`);
 }
 
-const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null });
+const protocol = part === "work" ? Number(argument) : 3;
+const connection = new Redis(REDIS_URL, { protocol, maxRetriesPerRequest: null });
 if (part === "work") {
   // Short intervals let BullMQ quickly recover the jobs that a lost connection has left stalled.
   const tuned = { concurrency: 4, lockDuration: Number(LOCK_MS), stalledInterval: 1000, maxStalledCount: 100 };
@@ -54,7 +55,7 @@ if (part === "work") {
     worker.on("error", (error) => console.error(String(error)));
     worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
   }
-} else if (count === "-") {
+} else if (argument === "-") {
   // Keep BullMQ's event stream short, so that it soon reaches its maximum length, as in a long-running queue.
   const streams = { events: { maxLen: 10 } };
   const queues = new Map(names.map((name) => [name, new Queue(name, { connection, prefix, streams })]));
@@ -65,7 +66,7 @@ if (part === "work") {
   }
 } else {
   const queue = new Queue("test", { connection, prefix });
-  const jobs = Array.from({ length: Number(count) }, (_, number) => ({ name: "note", data: { number } }));
+  const jobs = Array.from({ length: Number(argument) }, (_, number) => ({ name: "note", data: { number } }));
   while (jobs.length > 0) await queue.addBulk(jobs.splice(0, 500));
   await queue.close();
   connection.disconnect();

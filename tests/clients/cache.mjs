@@ -10,7 +10,7 @@ const KEYS = 10;
 const socket = { host: "127.0.0.1", port: Number(process.argv[2]), connectTimeout: 60000 };
 const cache = new BasicClientSideCache();
 const [writer, reader] = await Promise.all(
-  [{ socket }, { socket, RESP: 3, clientSideCache: cache }].map((options) =>
+  [{ socket, RESP: 2 }, { socket, RESP: 3, clientSideCache: cache }].map((options) =>
     createClient(options).on("error", (error) => console.error(String(error))).connect()),
 );
 

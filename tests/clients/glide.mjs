@@ -1,16 +1,9 @@
 // Runs the Valkey GLIDE client against the server at the arguments HOST PORT, in RESP2 and in RESP3. Prints a
 // transcript of the replies, as ioredis.mjs does.
-import { readdirSync, rmSync } from 'node:fs';
 import { Batch, GlideClient, GlideClientConfiguration, Logger, ProtocolVersion, Script } from '@valkey/valkey-glide';
 import { host, note, play, port, settle, until } from './transcript.mjs';
 
 Logger.init('off');
-
-// GLIDE talks to its native core through a socket in /tmp, and does not remove it.
-process.on('exit', () => {
-  const own = readdirSync('/tmp').filter((name) => name.startsWith(`glide-socket-${process.pid}-`));
-  for (const name of own) rmSync(`/tmp/${name}`, { force: true });
-});
 
 for (const version of ['RESP2', 'RESP3']) {
   const open = (options = {}) => GlideClient.createClient({

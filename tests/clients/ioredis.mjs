@@ -1,9 +1,11 @@
 // ioredis against HOST PORT: prints a transcript that must be the same on redis-server and behind azimuth.
+// The environment variable RESP chooses the protocol.
 import Redis from 'ioredis';
 import { host, note, play, port, settle, tls, until } from './transcript.mjs';
 
+const protocol = Number(process.env.RESP ?? 3);
 const open = (options = {}) => {
-  const client = new Redis({ host, port, tls, maxRetriesPerRequest: 5, ...options });
+  const client = new Redis({ host, port, tls, protocol, maxRetriesPerRequest: 5, ...options });
   client.on('error', () => {});
   return client;
 };
@@ -71,7 +73,7 @@ await play({
     note('psubscribe', await sub.psubscribe('p*'));
     note('ssubscribe', await sub.ssubscribe('shard'));
     note('ping', await settle(sub.ping()));
-    note('get refused', await settle(sub.get('k')));
+    note('get while subscribed', await settle(sub.get('k')));
     for (let n = 0; n < 50; n++) await redis.publish('news', 'n' + n);
     note('publish', [await redis.publish('p1', 'pattern'), await redis.spublish('shard', 'sharded'), await redis.publish('none', 'x')]);
     await until(() => seen.length === 52, 'messages');

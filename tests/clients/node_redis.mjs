@@ -5,7 +5,7 @@ import { host, note, play, port, settle, tls, until } from './transcript.mjs';
 const socket = { host, port, ...(tls && { tls: true, ...tls }) };
 
 async function open(options = {}) {
-  const client = createClient({ socket, unstableResp3: true, ...options });
+  const client = createClient({ socket, ...options });
   client.on('error', () => {});
   return client.connect();
 }

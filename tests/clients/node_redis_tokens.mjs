@@ -1,15 +1,17 @@
 // Runs three node-redis clients against azimuth while their password (a token) is replaced three times. The arguments
 // are azimuth's HOST and PORT, followed by the ports of the Redis servers behind it. Those servers must be set up to
 // close idle connections. Prints the received messages and each client's number of logins, as JSON.
+// The environment variable RESP chooses the protocol of all clients but the subscriber.
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createClient } from 'redis';
 
 const [host, port, ...servers] = process.argv.slice(2);
+const RESP = Number(process.env.RESP ?? 3);
 const KEYS = ['a', 'b', 'c']; // These keys hash to three different shards.
 
 async function open(at, options = {}) {
-  const client = createClient({ socket: { host, port: Number(at), reconnectStrategy: 20 }, ...options });
+  const client = createClient({ RESP, socket: { host, port: Number(at), reconnectStrategy: 20 }, ...options });
   client.logins = 0;
   client.on('error', () => {}).on('ready', () => client.logins++);
   return client.connect();

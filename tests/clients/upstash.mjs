@@ -2,14 +2,12 @@
 // holds the scenario's parameters. Prints the scenario's result as a line of JSON.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { webcrypto } from "node:crypto";
 import { UpstashRedisAdapter } from "@auth/upstash-redis-adapter";
-import { Ratelimit } from "@upstash/ratelimit";
 import { Redis } from "@upstash/redis";
 
 process.env.UPSTASH_DISABLE_TELEMETRY = "1";
-globalThis.crypto ??= webcrypto; // Node.js 18 has no global `crypto`.
 const given = JSON.parse(process.argv[3]);
+const { Ratelimit } = await import(given.limiter ?? "@upstash/ratelimit");
 const connect = (node = 0, options = {}) =>
   new Redis({ url: given.urls[node % given.urls.length], token: given.token, ...options });
 const range = (count) => [...Array(count).keys()];
@@ -81,7 +79,7 @@ const scenarios = {
 
   // Exercises every feature of the rate limiter, with a hash tag as the key prefix.
   async tagged() {
-    const [redis, prefix] = [connect(), "{rl}"];
+    const [redis, prefix] = [connect(), given.prefix];
     // Without this key, the rate limiter would download a list of denied IP addresses.
     await redis.set(`${prefix}:ipDenyListStatus`, "disabled");
     await redis.sadd(`${prefix}:denyList:all`, "eve");

@@ -1,5 +1,5 @@
 // Libraries of web applications, set up as their manuals say, for tests/e2e/shards_apps_test.py:
-//   node web_apps.mjs PORT NAME...
+//   node web_apps.mjs PORT PROTOCOL NAME...
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -11,9 +11,10 @@ import { createClient, createCluster } from "redis";
 import { Server } from "socket.io";
 import { io as visit } from "socket.io-client";
 
-const [port, ...names] = process.argv.slice(2);
+const [port, version, ...names] = process.argv.slice(2);
+const protocol = Number(version);
 const url = `redis://127.0.0.1:${port}`;
-const connect = () => createClient({ url, socket: { connectTimeout: 60000 } }).connect();
+const connect = () => createClient({ url, RESP: protocol, socket: { connectTimeout: 60000 } }).connect();
 const users = Array.from({ length: 50 }, (_, number) => `user${number}`);
 
 async function chatServer(adapter) {
@@ -50,14 +51,15 @@ const apps = {
     await Promise.all(users.map((user) => store.set(user, { cookie: {}, user })));
     await store.touch("user7", { cookie: {} });
     assert.equal((await store.get("user7")).user, "user7");
-    assert.deepEqual((await store.all()).map(({ user }) => user).sort(), [...users].sort());
+    assert.deepEqual((await store.all()).map(({ user }) => user).sort(), users.toSorted());
     await store.destroy("user7");
     assert.equal(await store.length(), users.length - 1);
     await store.clear();
     assert.equal(await store.length(), 0);
   },
   async limiter() {
-    const limiter = new RateLimiterRedis({ storeClient: new Redis(url), points: 3, duration: 600 });
+    const storeClient = new Redis(url, { protocol });
+    const limiter = new RateLimiterRedis({ storeClient, keyPrefix: `resp${protocol}`, points: 3, duration: 600 });
     await Promise.all(users.map(async (user) => {
       const tries = await Promise.allSettled([1, 2, 3, 4, 5].map(() => limiter.consume(user)));
       assert.deepEqual(tries.map(({ status }) => status === "fulfilled"), [true, true, true, false, false]);
@@ -66,8 +68,9 @@ const apps = {
   },
   chat: () => chat(createAdapter),
   shardedChat: () => chat(createShardedAdapter),
-  ioredisCluster: () => useCluster(new Cluster([url], { scaleReads: "all", slotsRefreshTimeout: 60000 })),
-  nodeRedisCluster: async () => useCluster(await createCluster({ rootNodes: [{ url }] }).connect()),
+  ioredisCluster: () =>
+    useCluster(new Cluster([url], { scaleReads: "all", slotsRefreshTimeout: 60000, redisOptions: { protocol } })),
+  nodeRedisCluster: async () => useCluster(await createCluster({ RESP: protocol, rootNodes: [{ url }] }).connect()),
 };
 
 for (const name of names) await apps[name]();

@@ -109,7 +109,7 @@ def ioredis_gets_every_healthy_reply_on_one_connection(stage: Any) -> None:
                            str(rounds)], capture_output=True, text=True, timeout=180,
                           cwd=node_modules.modules_directory(stage.options))
     assert done.returncode == 0, done.stderr[-3000:]
-    expect(json.loads(done.stdout), {"connects": 1, "refused": rounds, "answered": rounds})
+    expect(json.loads(done.stdout), [{"connects": 1, "refused": rounds, "answered": rounds}] * 2)
 
 
 @only_azimuth

@@ -7,6 +7,7 @@ Exits 77 when npm can reach no registry and no modules are there from an earlier
 # checks: release --tls
 import difflib
 import json
+import os
 import subprocess
 from typing import Any
 
@@ -17,10 +18,11 @@ from redis_cluster import RedisCluster
 from sharded import Sharded
 
 
-def transcript(directory, script, address):
+def transcript(directory, script, address, environment):
     done = subprocess.run(
         ["node", script, address[0], str(address[1]), *(harness.tls or ())],
         cwd=directory,
+        env=os.environ | environment,
         capture_output=True,
         timeout=180,
         text=True,
@@ -31,12 +33,12 @@ def transcript(directory, script, address):
     return done.stdout.splitlines()
 
 
-def compare(stage, script):
+def compare(stage, script, **environment):
     directory = node_modules.modules_directory(stage.options)
-    expected = transcript(directory, script, stage.redis().address)
+    expected = transcript(directory, script, stage.redis().address, environment)
     for workers in (1,) if stage.direct else (1, 2):
         front = stage.azimuth(stage.redis(), workers=workers)
-        got = transcript(directory, script, front.address)
+        got = transcript(directory, script, front.address, environment)
         assert got == expected, f"with {workers} worker(s):\n" + "\n".join(
             list(difflib.unified_diff(expected, got, "redis", "azimuth", n=1, lineterm=""))[:60]
         )
@@ -44,8 +46,13 @@ def compare(stage, script):
 
 
 @harness.test
-def ioredis(stage):
-    compare(stage, "ioredis.mjs")
+def ioredis_in_resp2(stage):
+    compare(stage, "ioredis.mjs", RESP="2")
+
+
+@harness.test
+def ioredis_in_resp3(stage):
+    compare(stage, "ioredis.mjs", RESP="3")
 
 
 @harness.test
@@ -60,10 +67,7 @@ def valkey_glide(stage):
     compare(stage, "glide.mjs")
 
 
-@harness.only_azimuth
-@harness.only_plain
-@harness.needs(redis=(6, 2))
-def node_redis_works_through_three_rotations_of_its_token(stage: Any) -> None:
+def rotate_tokens(stage: Any, protocol: int) -> None:
     """Before one Redis, a followed group and shards, side by side."""
     idle = ("--timeout", "2")
     single, followed, cluster = stage.redis(*idle), group(stage, 2, *idle), RedisCluster.of(stage, *idle)
@@ -73,12 +77,27 @@ def node_redis_works_through_three_rotations_of_its_token(stage: Any) -> None:
         fronts = [(stage.azimuth(single).address, [single]), (client.sock.getpeername(), followed),
                   (Sharded(stage, cluster).front.address, cluster.nodes)]
     runs = [harness.spawn(["node", "node_redis_tokens.mjs", host, str(port), *(str(each.port) for each in servers)],
-                          None, stdout=subprocess.PIPE, cwd=node_modules.modules_directory(stage.options))
+                          None, stdout=subprocess.PIPE, cwd=node_modules.modules_directory(stage.options),
+                          env=os.environ | {"RESP": str(protocol)})
             for (host, port), servers in fronts]
     for run in runs:
         seen = json.loads(run.communicate(timeout=240)[0])
         renewing, subscriber, lagging = seen["logins"]
         assert seen["heard"] == ["0", "1", "2", "3"] and renewing == subscriber == 1 < lagging, seen
+
+
+@harness.only_azimuth
+@harness.only_plain
+@harness.needs(redis=(6, 2))
+def node_redis_works_through_three_rotations_of_its_token_in_resp2(stage: Any) -> None:
+    rotate_tokens(stage, 2)
+
+
+@harness.only_azimuth
+@harness.only_plain
+@harness.needs(redis=(6, 2))
+def node_redis_works_through_three_rotations_of_its_token_in_resp3(stage: Any) -> None:
+    rotate_tokens(stage, 3)
 
 
 if __name__ == "__main__":

@@ -196,7 +196,8 @@ class BullMq(JobQueue):
         return ["node", "bullmq.mjs", "add"]
 
     def worker(self):
-        return ["node", "bullmq.mjs", "work"]
+        protocol = 3 - len(self.workers) % 2  # every second worker speaks RESP2
+        return ["node", "bullmq.mjs", "work", str(protocol)]
 
     def waiting(self):
         return self.ask("LLEN", f"{self.tag}bull:test:wait") + self.ask("LLEN", f"{self.tag}bull:test:active")

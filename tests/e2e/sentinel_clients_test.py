@@ -14,7 +14,8 @@ from harness import Stage, free_port, spawn, wait_until
 from resp import Client
 
 PROGRAMS = {
-    "ioredis": ["node", "sentinel.mjs"],
+    "ioredis-2": ["node", "sentinel.mjs"],
+    "ioredis-3": ["node", "sentinel.mjs"],
     "node-redis-2": ["node", "sentinel.mjs"],
     "node-redis-3": ["node", "sentinel.mjs"],
     "redis-py": [sys.executable, os.path.join(node_modules.SOURCE, "sentinel_app.py")],

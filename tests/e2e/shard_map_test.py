@@ -103,7 +103,7 @@ def cluster_clients_see_a_cluster_of_one_node(stage):
                "foreach (['a', 'b', 'c'] as $key) $c->incr($key);")
         subprocess.run(["php", "-r", php], check=True, timeout=120)
         expect(front.connect().pipeline(["MGET", *"abc"], ["READONLY"], ["CLUSTER", "KEYSLOT", "a"]),
-               [[b"5"] * 3, "OK", slot_of("a")])
+               [[b"6"] * 3, "OK", slot_of("a")])
 
 
 @only_azimuth

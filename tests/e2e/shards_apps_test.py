@@ -15,9 +15,10 @@ from sharded import Sharded, expect
 
 
 def run_apps(stage, site, *names):
-    done = subprocess.run(["node", "web_apps.mjs", str(site.front.address[1]), *names], capture_output=True, text=True,
-                          cwd=node_modules.modules_directory(stage.options), timeout=120)
-    assert done.returncode == 0, done.stderr[-3000:]
+    for protocol in "23":
+        done = subprocess.run(["node", "web_apps.mjs", str(site.front.address[1]), protocol, *names], text=True,
+                              capture_output=True, cwd=node_modules.modules_directory(stage.options), timeout=120)
+        assert done.returncode == 0, f"in RESP{protocol}: {done.stderr[-3000:]}"
 
 
 @test

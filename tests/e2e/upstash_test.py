@@ -24,6 +24,9 @@ USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
 LAGGING = "[reads]\nlag_ms_max = 60000\n"
 # With this setting, only a sync token guarantees that a request sees the writes made on another connection.
 TOKENS_ONLY = 'session_scope = "connection"\n'
+# Up to 2.2.3, the rate limiter sends every server EVALSHA, and scripts with a flag that Redis rejects. Later releases
+# do that only at Upstash's own hosts. So package.json keeps 2.2.3 beside the latest release, under this name.
+LIMITER_WITH_FLAG = "ratelimit-with-flag"
 
 
 def play(stage, scenario, ports, token=TOKEN, **given):
@@ -81,10 +84,11 @@ def commands_pipelines_transactions_scripts_and_subscriptions(stage):
 @only_azimuth
 def rate_limiters_and_a_session_store(stage):
     single = Single(stage, workers=1)
-    play(stage, "libraries", [single.port], PASSWORD)
+    play(stage, "libraries", [single.port], PASSWORD, limiter=LIMITER_WITH_FLAG)
     # Each of the scenario's three rate limiters needs EVAL only once. After that EVALSHA must find the script, although
     # azimuth has changed the script's text by removing a flag that Redis rejects.
     assert single.calls("eval") == 3
+    play(stage, "libraries", [Single(stage, workers=1).port], PASSWORD)
 
 
 @only_azimuth
@@ -92,7 +96,8 @@ def rate_limiters_and_a_session_store(stage):
 def over_shards_the_rate_limiter_needs_only_a_hash_tag(stage):
     port = free_port()
     Sharded(stage, RedisCluster.of(stage, *USER), extra=["--rest", f"127.0.0.1:{port}"])
-    play(stage, "tagged", [port])
+    play(stage, "tagged", [port], prefix="{latest}")
+    play(stage, "tagged", [port], prefix="{earlier}", limiter=LIMITER_WITH_FLAG)
 
 
 @only_azimuth
