@@ -1,7 +1,9 @@
 # Two images: azimuth alone, and azimuth with a stock server. Build from the repository's root:
 #   DOCKER_BUILDKIT=1 docker build -t azimuth -f examples/docker/Dockerfile .
 #   DOCKER_BUILDKIT=1 docker build -t azimuth-redis --target azimuth-redis -f examples/docker/Dockerfile .
-ARG BASE=debian:bookworm-slim
+ARG BASE=debian:trixie-slim
+# The image that compiles: GCC 16 on the same Debian as BASE, which provides the libraries for both.
+ARG COMPILER=gcc:16-trixie
 # The stage that provides the binary. BINARY=prebuilt takes build/release/azimuth, compiled on BASE's Debian.
 ARG BINARY=build
 # For azimuth-redis: an official image of Redis or Valkey, on Debian or Alpine.
@@ -9,7 +11,11 @@ ARG SERVER=redis:8.8
 # For azimuth-redis: where its azimuth comes from. The image of a release has a static one, so nothing is compiled.
 ARG AZIMUTH=bundle
 
-FROM ${BASE} AS build
+FROM ${COMPILER} AS build
+# Debian 13 has CMake 4.4 only in its backports.
+RUN sed -i 's/^Suites: trixie /&trixie-backports /' /etc/apt/sources.list.d/debian.sources \
+ && apt-get update -qq \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends cmake/trixie-backports cmake-data/trixie-backports
 # The list of packages first: this layer is made again only when the list changes.
 COPY tests/packages.sh /src/tests/packages.sh
 RUN . /src/tests/packages.sh \

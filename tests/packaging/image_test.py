@@ -28,6 +28,7 @@ from common import HERE, REPOSITORY, provided_by, run, skip
 from harness import free_port
 
 BASE_IMAGE = "localhost/azimuth-test-base"
+COMPILER_IMAGE = "localhost/azimuth-test-gcc"
 IMAGE = "localhost/azimuth-test"
 SERVER_IMAGE = "localhost/azimuth-test-server"
 IMAGE_WITH_SERVER = "localhost/azimuth-test-redis"
@@ -96,7 +97,7 @@ def prerequisites():
 
 
 def make_base_image(buildah, tar):
-    """A stand-in for Debian's image, of this machine's suite and with its way to the package servers."""
+    """A stand-in for Debian's image, with this machine's way to the package servers."""
     created = buildah.run("from", "scratch", check=False)
     if created.returncode != 0:
         skip(f"buildah cannot make a container here: {created.stderr}")
@@ -108,6 +109,16 @@ def make_base_image(buildah, tar):
         skip("buildah cannot run a command in a container here (--isolation chroot)")
     buildah.run("commit", container, BASE_IMAGE)
     buildah.run("rm", container)
+
+
+def make_compiler_image(buildah: Buildah) -> None:
+    """A stand-in for GCC's image: the base image with conda-forge's compiler in /usr/local/bin."""
+    container = buildah.run("from", BASE_IMAGE).stdout.strip()
+    buildah.run("run", "--isolation", "chroot", "--volume", f"{REPOSITORY}/tests/packages.sh:/packages.sh:ro",
+                "--volume", f"{shutil.which('micromamba') or skip('micromamba is not installed')}:/usr/bin/micromamba:ro",
+                "--env", "AZIMUTH_CACHE=/opt", container, "--", "sh", "-ec",
+                ". /packages.sh; azimuth_install $AZIMUTH_GCC; cp -P /opt/toolchain/bin/* /usr/local/bin")
+    buildah.run("commit", "--rm", container, COMPILER_IMAGE)
 
 
 def make_server_image(buildah: Buildah) -> None:
@@ -300,9 +311,13 @@ def main():
     if options.archive:
         config = load_image(buildah, options.archive)
     else:
-        make_base_image(buildah, provided_by("base_root.sh"))
+        # A prebuilt binary needs this machine's Debian. The stage that compiles is written for Debian 13.
+        make_base_image(buildah, provided_by("base_root.sh", *(["trixie"] if options.compile else [])))
         context = make_context(buildah.directory / "context", options.azimuth)
         arguments = ["--build-arg", "BINARY=" + ("build" if options.compile else "prebuilt")]
+        if options.compile:
+            make_compiler_image(buildah)
+            arguments += ["--build-arg", f"COMPILER={COMPILER_IMAGE}"]
         if options.with_server:
             arguments.append("--layers")  # the second build begins with the first one's
         build_image(buildah, context, IMAGE, *arguments)
