@@ -22,6 +22,8 @@ sys.path.append(str(REPOSITORY / "tests/e2e"))
 import node_modules  # noqa: E402
 
 MODULES = REPOSITORY / "build/linters"
+# Their findings differ between versions, and older ones cannot read GCC 16's standard library.
+CLANG_FORMAT, CLANG_TIDY = "clang-format-22", "clang-tidy-22"
 
 FLAGS = ["-std=c++23", "-w", "-ferror-limit=0", f"-I{REPOSITORY}", '-DAZIMUTH_VERSION="0"', '-DAZIMUTH_SOURCE_DIR="."',
          "-DAZIMUTH_DEFECTS", "-DAZIMUTH_INVARIANTS"]
@@ -84,7 +86,7 @@ def tsc(files: list[Path]) -> bool:
 
 
 def clang_format(files: list[Path]) -> bool:
-    return passes("clang-format", "--dry-run", "--Werror", *files)
+    return passes(CLANG_FORMAT, "--dry-run", "--Werror", *files)
 
 
 def unit_of(files: list[Path]) -> str:
@@ -107,7 +109,7 @@ def clang_tidy_together(files: list[Path]) -> bool:
     with tempfile.NamedTemporaryFile("w", prefix="UnifiedSource", suffix=".cpp") as unit:
         print(unit_of(files), file=unit, flush=True)
         result = subprocess.run(
-            ["clang-tidy", "--quiet", f"--config-file={REPOSITORY / '.clang-tidy'}", "--warnings-as-errors=*",
+            [CLANG_TIDY, "--quiet", f"--config-file={REPOSITORY / '.clang-tidy'}", "--warnings-as-errors=*",
              "--header-filter=.*", "--line-filter=" + json.dumps([{"name": str(path)} for path in files]),
              unit.name, "--", *FLAGS, *ANALYZER_BUDGET], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if result.returncode == 0:
@@ -125,7 +127,7 @@ def clang_tidy_together(files: list[Path]) -> bool:
 
 def clang_tidy_input(files: list[Path]) -> bytes | None:
     """Everything that clang-tidy's verdict on these files depends on, without the clone's path. None if unknown."""
-    program = Path(shutil.which("clang-tidy") or "/clang-tidy").resolve()
+    program = Path(shutil.which(CLANG_TIDY) or "/clang-tidy").resolve()
     compiler = program.with_name("clang++")  # only the same installation finds the same headers
     if not compiler.exists():
         return None

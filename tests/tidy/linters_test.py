@@ -144,14 +144,14 @@ class VerdictsOfClangTidy(WithEmptyCache):
             self.expect(clean=True, reused=[])
 
     def test_an_upgrade_of_clang_tidy_counts(self) -> None:
-        real = Path(str(shutil.which("clang-tidy"))).resolve()
+        real = Path(str(shutil.which("clang-tidy-22"))).resolve()
         (self.scratch / "clang++").symlink_to(real.with_name("clang++"))
-        (self.scratch / "clang-tidy").write_text("#!/bin/sh\ntrue\n")
-        (self.scratch / "clang-tidy").chmod(0o755)
+        (self.scratch / "clang-tidy-22").write_text("#!/bin/sh\ntrue\n")
+        (self.scratch / "clang-tidy-22").chmod(0o755)
         os.environ["PATH"] = f"{self.scratch}:{os.environ['PATH']}"
         self.expect(clean=True, reused=[])
         self.expect(clean=True, reused=["product", "tests"])
-        self.edit("../clang-tidy", "true", "false")
+        self.edit("../clang-tidy-22", "true", "false")
         self.expect(clean=False, reused=[])
 
 
