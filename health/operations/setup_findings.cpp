@@ -426,4 +426,17 @@ Finding awaits_restart(const std::vector<std::string>& keys) {
       std::format("restart azimuth{}, or undo the edit and reload", kRestartBySystemd));
 }
 
+Finding awaits_reload(const std::vector<std::string>& keys) {
+  return warning_of("awaits_reload", "settings",
+                    "an edit is not in force, and the next start applies it: " + some_of(keys),
+                    "send azimuth SIGHUP (with systemd: `sudo systemctl reload azimuth`), or undo "
+                    "the edit");
+}
+
+Finding unusable_edit(const std::string& fault) {
+  return warning_of("awaits_reload", "settings",
+                    "azimuth could not start again with its settings file: " + fault,
+                    "correct the file, try it with `azimuth check`, and reload");
+}
+
 }  // namespace azimuth

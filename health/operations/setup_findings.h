@@ -15,7 +15,7 @@
 
 namespace azimuth {
 
-// The names of the findings that the functions below return.
+// The names of the findings that setup_findings() returns.
 inline constexpr std::array<std::string_view, 7> kSetupFindingNames = {
     "weaker_port",    "settings_differ", "tls_differs",  "releases_differ",
     "values_ignored", "awaits_restart",  "meant_unknown"};
@@ -25,5 +25,10 @@ Findings setup_findings(const NodeSetups& setups, const ClusterValues& values);
 
 // Reports the `keys` that a reload could not apply at a node outside a cluster.
 Finding awaits_restart(const std::vector<std::string>& keys);
+
+// These report a settings file that was edited and not reloaded. Only the node itself knows that.
+// The file differs in `keys`, or has a `fault` that would stop the next start.
+Finding awaits_reload(const std::vector<std::string>& keys);
+Finding unusable_edit(const std::string& fault);
 
 }  // namespace azimuth

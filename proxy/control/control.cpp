@@ -36,6 +36,7 @@ Control::Control(Process& process, const RunOptions& options,
       in_force_(settings_),
       certificates_(options.certificates, options.tls),
       files_(options.stamps),
+      edits_(options.config_file, options.overrides),
       file_password_(options.settings.redis ? options.settings.redis->password : ""),
       front_door_(process.directory, *settings_, std::move(listening)) {
   set_silence_rule(SilenceRule::of(*settings_));
@@ -149,6 +150,7 @@ void Control::on_tick() {
     put_in_force(own_);
   watch_open_files(*settings_);
   if (!shutdown_.begun()) watch_secrets();
+  if (!shutdown_.begun()) edits_.look();
   if (!shutdown_.begun()) gather_findings();
   refresh_board();
   certificates_.warn_of_expiry(*settings_);

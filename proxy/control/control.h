@@ -34,6 +34,7 @@
 #include "proxy/control/redis/redis_watch.h"
 #include "proxy/control/redis/supervision.h"
 #include "proxy/control/reload/certificate_watch.h"
+#include "proxy/control/reload/edit_watch.h"
 #include "proxy/control/reload/file_watch.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/reload/password_trial.h"
@@ -194,6 +195,7 @@ class Control {
   std::unique_ptr<Supervision> supervision_;   // null if supervised_ is
   CertificateWatch certificates_;
   FileWatch files_;
+  EditWatch edits_;
   std::string file_password_;                      // as last given to apply(), or at the start
   std::unique_ptr<PasswordTrial> password_trial_;  // null unless the file has a new password
   ListenerSecrets listener_secrets_;

@@ -74,6 +74,7 @@ void Control::reload() {
     set_certificates(std::move(certificates.certificates));
   }
   files_.on_read(signatures);
+  edits_.on_reloaded(*text);
   read_key_file();
   read_users();
   const std::shared_ptr<const Settings> before = settings_;

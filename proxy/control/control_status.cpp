@@ -184,6 +184,7 @@ NodeReport Control::status_without_secrets() {
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (!group_ && !awaits_restart_.empty()) all.push_back(awaits_restart(keys_awaiting_restart()));
+  if (edits_.finding()) all.push_back(*edits_.finding());
   if (wiring_) wiring_->syncs().add_findings(clock_now(), all);
   if (supervised_ != nullptr && group_) {
     for (Finding& each : supervised_->file_findings()) all.push_back(std::move(each));

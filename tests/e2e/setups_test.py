@@ -83,5 +83,22 @@ def an_edit_that_awaits_a_restart_is_shown_outside_a_cluster(stage: Stage) -> No
     node.stop()
 
 
+@only_azimuth
+def an_edit_without_a_reload_is_shown(stage: Stage) -> None:
+    def warning() -> str:
+        return "".join(each["text"] for each in node.status().get("findings", []) if each["name"] == "awaits_reload")
+
+    node = Node(stage, stage.redis())
+    node.write('[log]\nlevel = "debug"\n')
+    wait_until(lambda: warning().endswith("applies it: log.level"), 60, "the edit is shown")
+    node.reload()
+    assert not warning()
+    node.write('[log]\nlevle = "debug"\n')
+    wait_until(lambda: "could not start again" in warning() and "levle" in warning(), 60, "the mistake is shown")
+    node.write('# A comment changes nothing.\n[log]\nlevel = "debug"\n')
+    wait_until(lambda: not warning(), 60, "the mistake is gone")
+    node.stop()
+
+
 if __name__ == "__main__":
     harness.run(__doc__)
