@@ -44,7 +44,8 @@ struct Surroundings {
   std::optional<Way> replica;  // the nearest replica that is in sync
   std::optional<Way> primary;
   std::optional<Way> local;
-  bool single = false;  // the node serves a single Redis, and is not part of a cluster
+  bool single = false;       // the node serves a single Redis, and is not part of a cluster
+  bool lone_member = false;  // the cluster has only one Redis, so no replica can come into sync
   // Azimuth's own login at Redis. A sidecar (a node without a Redis) may have none.
   std::string username, password;
   // Called on the job's thread when the client confirms that it has stored the backup.

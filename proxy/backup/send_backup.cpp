@@ -58,7 +58,7 @@ const Way& choose_source(const Surroundings& around, bool from_primary) {
   if (!around.why_no_backup.empty()) throw Failure(around.why_no_backup);
   if (around.replica && !from_primary) return *around.replica;
   if (!around.primary) throw Failure("there is no primary; azimuth status says why");
-  if (from_primary || around.single) return *around.primary;
+  if (from_primary || around.single || around.lone_member) return *around.primary;
   throw Failure("no replica is in sync. --from-primary takes the backup from " +
                 around.primary->name + ", which then forks");
 }

@@ -218,6 +218,9 @@ backup::Surroundings Control::surroundings() {
     around.tunnel = process_.tls.tunnel;
     if (const GroupView& view = group_->view(); !is_split_epoch(view.epoch))
       around.quorum_replicas = std::max<std::size_t>(view.quorum_copies, 1) - 1;
+    // The topology omits members that have stopped, but voters among them still count for `quorum`.
+    around.lone_member =
+        topology_->members.size() == 1 && around.quorum_replicas == 0 && !topology_->source;
     const auto merges = board_.read().cluster.value_or(ClusterReport{}).merges;
     around.is_merging = merges && merges->last.stage == merge::Stage::kSaving;
     around.steps = [this] { return board_.read().cluster.value_or(ClusterReport{}).steps; };

@@ -64,6 +64,16 @@ def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None
         succeeds(azimuth(stage, primary, "backup", file, "--from-primary"), f"from the primary {primary.id}")
 
 
+@only_azimuth
+def an_only_member_gives_it_from_its_primary(stage: Stage) -> None:
+    with Cluster(stage, members=1) as cluster:
+        primary = cluster.wait_whole()
+        ask(primary, "SET last 1")
+        file = folder() / "backup.rdb"
+        succeeds(azimuth(stage, primary, "backup", file), f"from the primary {primary.id}", "checked")
+        assert digest_of_file(file.read_bytes()) == digest(primary.redis)
+
+
 def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServer) -> None:
     """Checks that a backup has the latest write, even if Redis answers the backup's request with a snapshot that was
     already in progress before that write.
