@@ -85,11 +85,22 @@ std::vector<std::string> plain_passwords_in(const RedisConf& conf) {
   return passwords;
 }
 
-std::vector<std::string> hosts_like(const RedisConf& conf, const Endpoint& own) {
-  const std::string any = is_ipv6(own) ? "::" : "0.0.0.0";
-  std::vector<std::string> hosts = bound_hosts(conf, any, {any, own.host});
-  if (is_in(any, hosts)) return {any};
-  add_once(hosts, std::string("127.0.0.1"));
+std::vector<std::string> hosts_like(const RedisConf& conf, const Endpoint& own, bool dual_stack) {
+  const auto any_like = [](const Endpoint& address) { return is_ipv6(address) ? "::" : "0.0.0.0"; };
+  const std::string any = any_like(own), other_any = is_ipv6(own) ? "0.0.0.0" : "::";
+  std::vector<std::string> needed = {any, own.host};
+  if (dual_stack) needed.push_back(other_any);
+  RedisConf lines = {{"bind", any, "-" + other_any}};  // the default of Redis and Sentinel
+  lines.append_range(conf);
+  std::vector<std::string> hosts = bound_hosts(lines, any, needed);
+  if (!is_in(any, hosts)) add_once(hosts, std::string("127.0.0.1"));
+  // A wildcard covers the other addresses of its IP version.
+  std::erase_if(hosts, [&, all = hosts](const std::string& host) {
+    const std::string wildcard = any_like(tcp_endpoint(host, own.port));
+    return host != wildcard && is_in(wildcard, all);
+  });
+  // Nodes compare their listeners by index, so the order of the `bind` line must not matter.
+  std::ranges::stable_partition(hosts, [&](const std::string& host) { return host == any; });
   return hosts;
 }
 
@@ -169,10 +180,11 @@ Login sentinel_login_in(const RedisConf& conf, const Login& given, const std::st
                 ": name it with --sentinel-password-file FILE");
 }
 
-std::vector<Listener> listeners_like(const RedisConf& conf, const Endpoint& own, bool tls) {
+std::vector<Listener> listeners_like(const RedisConf& conf, const Endpoint& own, bool tls,
+                                     bool dual_stack) {
   const std::string lines = tls ? tls_lines_like(conf) : "";
   std::vector<Listener> listeners;
-  for (const std::string& host : hosts_like(conf, own))
+  for (const std::string& host : hosts_like(conf, own, dual_stack))
     listeners.push_back({tcp_endpoint(host, own.port), lines});
   return listeners;
 }

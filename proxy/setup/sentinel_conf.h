@@ -36,7 +36,9 @@ Login sentinel_login_in(const RedisConf& conf, const Login& given, const std::st
 
 // Returns listeners at the addresses that the Redis or Sentinel with `conf` binds, and at loopback.
 // `own` holds this machine's numeric address, and the port for the listeners. With `tls`, they
-// present that server's certificate, and ask clients for certificates as it does.
-std::vector<Listener> listeners_like(const RedisConf& conf, const Endpoint& own, bool tls);
+// present that server's certificate, and ask clients for certificates as it does. An optional
+// wildcard of the other IP version, as in `bind * -::*`, counts only with `dual_stack`.
+std::vector<Listener> listeners_like(const RedisConf& conf, const Endpoint& own, bool tls,
+                                     bool dual_stack = false);
 
 }  // namespace azimuth::setup

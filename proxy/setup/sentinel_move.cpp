@@ -76,8 +76,9 @@ void SentinelMove::adapt(Plan& plan) const {
   plan.sentinel = {group_.name, 0};
 
   const std::string host = plan.announced.value_or(plan.advertise).host;
-  plan.listeners =
-      listeners_like(plan.redis.access, tcp_endpoint(host, plan.clients.port), group_.link.tls);
+  const bool dual_stack = has_ipv4_and_ipv6();
+  plan.listeners = listeners_like(plan.redis.access, tcp_endpoint(host, plan.clients.port),
+                                  group_.link.tls, dual_stack);
   for (Listener& each : plan.listeners) {
     each.lines += plan.client_lines;
     // Clients may need the host name to verify the certificate.
@@ -91,7 +92,7 @@ void SentinelMove::adapt(Plan& plan) const {
                                  : value_in(conf_, "port", std::to_string(kUsualSentinelPort));
     if (port == "0") continue;
     const Endpoint at = must<Mistake>(parse_endpoint("0.0.0.0:" + port), "the Sentinel's port: ");
-    for (Listener& each : listeners_like(conf_, tcp_endpoint(host, at.port), tls)) {
+    for (Listener& each : listeners_like(conf_, tcp_endpoint(host, at.port), tls, dual_stack)) {
       each.lines += "protocol = \"sentinel\"\n";
       plan.listeners.push_back(std::move(each));
     }

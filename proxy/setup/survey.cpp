@@ -101,6 +101,29 @@ std::string host_of(const sockaddr* address) {
   return endpoint.ok() && !endpoint->host.starts_with("fe80:") ? endpoint->host : std::string();
 }
 
+struct InterfaceAddress {
+  std::string interface, host;
+  int family = AF_UNSPEC;
+  bool is_running = false;
+};
+
+// Lists the usable IP addresses of the interfaces that are up, except loopback.
+std::vector<InterfaceAddress> interface_addresses() {
+  std::vector<InterfaceAddress> found;
+  ifaddrs* all = nullptr;
+  if (::getifaddrs(&all) != 0) return found;
+  for (const ifaddrs* each = all; each != nullptr; each = each->ifa_next) {
+    const int family = each->ifa_addr != nullptr ? each->ifa_addr->sa_family : AF_UNSPEC;
+    if (family != AF_INET && family != AF_INET6) continue;
+    if ((each->ifa_flags & IFF_UP) == 0 || (each->ifa_flags & IFF_LOOPBACK) != 0) continue;
+    const std::string host = host_of(each->ifa_addr);
+    if (!host.empty())
+      found.push_back({each->ifa_name, host, family, (each->ifa_flags & IFF_RUNNING) != 0});
+  }
+  ::freeifaddrs(all);
+  return found;
+}
+
 // Tests whether `endpoint` can be bound. Returns 0 or an errno.
 int try_bind(const Endpoint& endpoint, int type) {
   const Result<SocketAddress> address = address_to_bind(endpoint);
@@ -162,26 +185,21 @@ Survey survey_cluster(const Token& token) {
 // --- this machine's addresses --------------------------------------------------------------------
 
 std::string likely_address() {
-  std::string best = "127.0.0.1";
-  ifaddrs* all = nullptr;
-  if (::getifaddrs(&all) != 0) return best;
   const std::string routed = default_interface();
-  std::optional<std::array<bool, 4>> best_rank;
-  for (const ifaddrs* each = all; each != nullptr; each = each->ifa_next) {
-    const int family = each->ifa_addr != nullptr ? each->ifa_addr->sa_family : AF_UNSPEC;
-    if (family != AF_INET && family != AF_INET6) continue;
-    if ((each->ifa_flags & IFF_UP) == 0 || (each->ifa_flags & IFF_LOOPBACK) != 0) continue;
-    const std::string host = host_of(each->ifa_addr);
+  const std::vector<InterfaceAddress> all = interface_addresses();
+  const auto best = std::ranges::max_element(all, {}, [&](const InterfaceAddress& each) {
     // Some clouds give a machine with only IPv6 a link-local IPv4 address too. Other machines
     // cannot use that address (169.254.x.x), so it ranks below IPv6.
-    const std::array rank = {routed == each->ifa_name, (each->ifa_flags & IFF_RUNNING) != 0,
-                             !host.starts_with("169.254."), family == AF_INET};
-    if (host.empty() || rank <= best_rank) continue;
-    best = host;
-    best_rank = rank;
-  }
-  ::freeifaddrs(all);
-  return best;
+    return std::array{routed == each.interface, each.is_running, !each.host.starts_with("169.254."),
+                      each.family == AF_INET};
+  });
+  return best != all.end() ? best->host : "127.0.0.1";
+}
+
+bool has_ipv4_and_ipv6() {
+  const std::vector<InterfaceAddress> all = interface_addresses();
+  return std::ranges::contains(all, AF_INET, &InterfaceAddress::family) &&
+         std::ranges::contains(all, AF_INET6, &InterfaceAddress::family);
 }
 
 std::string address_towards(const Endpoint& peer) {

@@ -42,6 +42,8 @@ void check_certificates(const std::vector<SettingsError>& errors,
 // Guesses the address at which other machines reach this one. Prefers the default route's
 // interface, and IPv4 over IPv6. Falls back to 127.0.0.1.
 std::string likely_address();
+// Whether other machines can reach this one by both IP versions, judged by its addresses.
+bool has_ipv4_and_ipv6();
 // The address from which this machine sends to `peer`; likely_address() if there is no route.
 std::string address_towards(const Endpoint& peer);
 // Whether `endpoint` is an address of this machine. Also true for a name that does not resolve.

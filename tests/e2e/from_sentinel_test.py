@@ -242,6 +242,21 @@ def another_redis_on_loopback_is_left_alone(stage: Stage) -> None:
 
 
 @only_azimuth
+def clients_keep_both_ip_versions(stage: Stage) -> None:
+    with reader_at(stage, "ab") as reader:
+        a = Site(reader, {}, {}).primary
+        with a.place.net.inside():
+            netns.ip("address", "add", "fd00::1/64", "dev", "eth", "nodad")
+        a.redis("--requirepass", "s3cret")
+        (a.root / CONF[1:]).write_text(f"sentinel monitor shop {a.address} 6379 2\nsentinel auth-pass shop s3cret\n")
+        a.run("azimuth", *INIT)
+        for host in (a.address, "fd00::1"):
+            assert a.ask("SET", "k", 1, host=host, password="s3cret") == "OK", host
+            assert a.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop", host=host, port=26379) == [
+                a.address.encode(), b"6380"], host
+
+
+@only_azimuth
 def an_interrupted_init_leaves_no_node_or_a_whole_one(stage: Stage) -> None:
     with reader_at(stage, "ab") as reader:
         site = Site(reader, {"password": "s3cret"}, {})

@@ -16,8 +16,9 @@ std::string login_of(const std::string& text, const setup::Login& given = {},
   return login.username + ":" + login.password;
 }
 
-std::string addresses_of(const std::string& text, const std::string& host = "10.0.0.1") {
-  return joined(setup::listeners_like(conf_of(text), tcp_endpoint(host, 1), false), " ",
+std::string addresses_of(const std::string& text, const std::string& host = "10.0.0.1",
+                         bool dual_stack = false) {
+  return joined(setup::listeners_like(conf_of(text), tcp_endpoint(host, 1), false, dual_stack), " ",
                 [](const setup::Listener& each) { return each.address.host; });
 }
 
@@ -60,10 +61,19 @@ TEST_CASE("the login at the Sentinel port is one that the Sentinel accepts") {
 TEST_CASE("azimuth listens on no network that the replaced server left out") {
   CHECK(addresses_of("") == "0.0.0.0");
   CHECK(addresses_of("bind * -::*") == "0.0.0.0");
-  CHECK(addresses_of("bind * -::*", "fd00::1") == "::");
+  CHECK(addresses_of("bind ::", "fd00::1", true) == "::");
+  CHECK(addresses_of("bind 0.0.0.0", "10.0.0.1", true) == "0.0.0.0");
   CHECK(addresses_of("bind 10.0.0.1") == "10.0.0.1 127.0.0.1");
   CHECK(addresses_of("bind 127.0.0.1 -::1 -10.0.0.1") == "127.0.0.1 10.0.0.1");
   CHECK(addresses_of("bind 127.0.0.1") == "127.0.0.1");
+}
+
+TEST_CASE("azimuth listens on both IP versions if the replaced server did") {
+  CHECK(addresses_of("bind 0.0.0.0 ::") == "0.0.0.0 ::");
+  CHECK(addresses_of("bind 0.0.0.0 fd00::1 10.0.0.1") == "0.0.0.0 fd00::1");
+  CHECK(addresses_of("bind * -::*", "fd00::1") == ":: 0.0.0.0");
+  for (const char* text : {"", "bind * -::*"})
+    CHECK(addresses_of(text, "10.0.0.1", true) == "0.0.0.0 ::");
 }
 
 }  // namespace azimuth::sentinel_conf_test
