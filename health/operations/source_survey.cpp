@@ -2,12 +2,15 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
+#include <span>
 
 #include "conf/endpoint.h"
 #include "health/base/lookup.h"
 #include "health/base/numbers.h"
 #include "health/config/change.h"
 #include "health/leadership/choice.h"
+#include "health/operations/takeover.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -54,6 +57,19 @@ struct SourceClient {
   }
 };
 
+// Returns the hosts from which most of `clients` have one of `ports`. That is one host, unless
+// there is a tie.
+std::vector<std::string_view> hosts_with_most(std::span<const SourceClient> clients,
+                                              std::span<const std::uint16_t> ports) {
+  std::map<std::string_view, std::size_t> counts;
+  std::size_t most = 0;
+  for (const SourceClient& client : clients) {
+    if (std::ranges::contains(ports, client.port())) most = std::max(most, ++counts[client.host()]);
+  }
+  std::erase_if(counts, [most](const auto& each) { return each.second < most; });
+  return counts | std::views::keys | std::ranges::to<std::vector>();
+}
+
 }  // namespace
 
 std::string why_not_copied(const RedisState& source, const ServerRelease& own) {
@@ -71,19 +87,21 @@ std::string why_not_copied(const RedisState& source, const ServerRelease& own) {
          " cannot load a copy of it: upgrade the members' Redis";
 }
 
-std::string source_writers(std::string_view client_list, const std::set<std::uint16_t>& ports,
-                           bool complete) {
+std::string source_writers(std::string_view client_list,
+                           const std::vector<std::vector<std::uint16_t>>& members) {
   const std::vector<std::string> lines = config::split(client_list, '\n');
-  std::set<std::string_view> own_hosts;
-  for (const std::string_view line : lines) {
-    const SourceClient client{line};
-    if (!complete && ports.contains(client.port())) own_hosts.insert(client.host());
+  const auto clients = std::ranges::to<std::vector<SourceClient>>(lines);
+  std::vector<SourceClient> others = clients;
+  for (const std::vector<std::uint16_t>& ports : members) {
+    const std::vector<std::string_view> hosts = hosts_with_most(clients, ports);
+    std::erase_if(others, [&](const SourceClient& client) {
+      return std::ranges::contains(hosts, client.host()) &&
+             (ports.size() >= kTakeoverPortsMax || std::ranges::contains(ports, client.port()));
+    });
   }
   std::vector<std::string> names;
   std::size_t count = 0;
-  for (const std::string_view line : lines) {
-    const SourceClient client{line};
-    if (ports.contains(client.port()) || own_hosts.contains(client.host())) continue;
+  for (const SourceClient& client : others) {
     if (client.may_write() && ++count <= kWritersNamedMax) names.push_back(client.text());
   }
   if (count > names.size()) names.push_back(std::to_string(count - names.size()) + " more");

@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <map>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,11 +19,12 @@ namespace azimuth {
 std::string why_not_copied(const RedisState& source, const ServerRelease& own);
 
 // Returns a readable list of the source's clients that may write, other than azimuth, or "".
-// azimuth's connections are recognized by their local ports, which are in `ports`. If that set is
-// not `complete`, they are recognized by host instead: once a host has a connection from one of
-// those ports, all of its connections count as azimuth's.
-std::string source_writers(std::string_view client_list, const std::set<std::uint16_t>& ports,
-                           bool complete);
+// `members` has each member's TakeoverNotice::ports. NAT may hide a member's address, so the member
+// is taken to be at the host from which the source sees most of those ports. Only there do they
+// identify azimuth's connections. If a member's list is full (kTakeoverPortsMax), all connections
+// from its host count as azimuth's.
+std::string source_writers(std::string_view client_list,
+                           const std::vector<std::vector<std::uint16_t>>& members);
 
 // Maps each ACL user's name to its rules. read_users() builds this from the lines of ACL LIST.
 using UserRules = std::map<std::string, std::vector<std::string>>;

@@ -13,6 +13,7 @@ import os
 import pathlib
 import re
 import shutil
+import socket
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -225,6 +226,21 @@ def a_refused_takeover_neither_begins_nor_ends_a_pause_at_the_source(stage: Stag
             wait_until(lambda: f"{lagging.id} did not get" in cluster.ask("--force").stderr, 30, "it is given up")
             cluster.wait_following()
             assert cluster.at_source("GET", "direct") == b"2"
+
+
+@only_azimuth
+def a_direct_client_with_the_port_of_a_member_is_named(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        cluster.begin()
+        cluster.wait_following()
+        port = int(re.findall(rb"\baddr=[\d.]+:(\d+)", cluster.at_source("CLIENT", "LIST", "TYPE", "replica"))[0])
+        with cluster.source.place.net.inside(), socket.socket() as direct:
+            direct.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            direct.bind(("", port))
+            direct.connect(cluster.source.address)
+            direct.sendall(encode(["SET", "direct", "1"]))
+            assert direct.recv(5) == b"+OK\r\n"
+            cluster.wait_refusal("straight", f":{port} (last command set)")
 
 
 @only_azimuth

@@ -195,9 +195,25 @@ TEST_CASE("source: only other clients that may write are named", "[takeover]") {
       "id=3 addr=10.0.0.2:102 name= age=5 flags=S cmd=replconf\n"
       "id=4 addr=10.0.0.2:103 name= age=5 flags=N cmd=slowlog|get\n"
       "id=5 addr=[::1]:104 name= age=5 flags=N cmd=ping\n";
-  CHECK(source_writers(list, {100}, true) ==
+  CHECK(source_writers(list, {{100}}) ==
         "10.0.0.1:101 (cron, last command get) and [::1]:104 (last command ping)");
-  CHECK(source_writers(list, {100, 104}, false).empty());
+  const std::vector<std::uint16_t> full(kTakeoverPortsMax, 100);
+  CHECK(source_writers(list, {full, {104}}).empty());
+  CHECK(source_writers(list, {full, {}}) == "[::1]:104 (last command ping)");
+}
+
+TEST_CASE("source: a client elsewhere is named although it has a member's port", "[takeover]") {
+  const auto from = [](const std::string& address, const char* command = "set") {
+    return "id=1 addr=" + address + " name= age=5 flags=N cmd=" + command + "\n";
+  };
+  // Two members share a NAT's address. Port 102 belongs to a connection that has been closed.
+  const std::string own = from("192.0.2.1:100", "info") + from("192.0.2.1:101") +
+                          from("192.0.2.1:200", "info") + from("192.0.2.1:201") +
+                          from("10.0.0.3:300", "info") + from("10.0.0.3:301");
+  const std::vector<std::vector<std::uint16_t>> members = {{100, 101, 102}, {200, 201}, {300, 301}};
+  CHECK(source_writers(own, members).empty());
+  for (const std::string direct : {"10.0.0.7:101", "10.0.0.7:102", "10.0.0.3:101"})
+    CHECK(source_writers(from(direct) + own, members) == direct + " (last command set)");
 }
 
 TEST_CASE("source: a newer one and a replica are not copied", "[takeover]") {

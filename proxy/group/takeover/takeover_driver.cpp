@@ -423,20 +423,15 @@ void TakeoverDriver::on_drained() {
 
 // Returns why the source's CLIENT LIST (`clients`) forbids a takeover, or an empty string.
 std::string TakeoverDriver::why_clients_hinder(const ParsedReply& clients) const {
-  const TakeoverNotice& own = takeover_.own();
-  std::set<std::uint16_t> ports(own.ports.begin(), own.ports.end());
-  bool complete = own.ports.size() < kTakeoverPortsMax;
-  for (const auto& [node, notice] : takeover_.notices()) {
-    ports.insert(notice.ports.begin(), notice.ports.end());
-    complete = complete && notice.ports.size() < kTakeoverPortsMax;
-  }
+  std::vector<std::vector<std::uint16_t>> ports = {takeover_.own().ports};
+  for (const auto& [node, notice] : takeover_.notices()) ports.push_back(notice.ports);
   const std::string way = "; with --force, what they write there from now on is refused or lost";
   if (clients.kind == ParsedReply::Kind::kError) {
     return about_source(
         " refuses CLIENT LIST, so other clients cannot be named: make sure that there are none" +
         way);
   }
-  const std::string names = source_writers(clients.text, ports, complete);
+  const std::string names = source_writers(clients.text, ports);
   if (names.empty()) return {};
   return "these clients still go straight to " + about_source(": ") + names +
          "; point them at azimuth" + way;
