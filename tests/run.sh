@@ -56,7 +56,7 @@ export ASAN_OPTIONS=${ASAN_OPTIONS:-detect_leaks=1:strict_string_checks=1:detect
 export UBSAN_OPTIONS=${UBSAN_OPTIONS:-print_stacktrace=1:halt_on_error=1}
 export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1:suppressions=\"$PWD/tests/tsan.supp\"}
 
-# GCC 12's sanitizers cannot map their shadow memory where the kernel randomises addresses by more than 28 bits.
+# Sanitizers may fail to map their shadow memory where the kernel randomises addresses by more than 28 bits.
 fixed_addresses=(setarch "$(uname -m)" -R)
 "${fixed_addresses[@]}" true 2>/dev/null || fixed_addresses=()
 
