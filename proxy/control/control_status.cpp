@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "health/operations/setup_findings.h"
+#include "health/operations/dial_finding.h"
 #include "proxy/base/clock.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/control.h"
@@ -214,6 +215,8 @@ Findings Control::findings() const {
     all.push_back(login_refused(address, "NOAUTH", group_ != nullptr));
   } else if (pilot != nullptr && !pilot->trouble().empty()) {
     all.push_back(command_refused(pilot->trouble()));
+  } else if (pilot != nullptr && pilot->missed_port(clock_now()) != 0) {
+    all.push_back(not_connecting(address, pilot->missed_port(clock_now())));
   }
   return all;
 }

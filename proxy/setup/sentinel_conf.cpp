@@ -1,6 +1,7 @@
 #include "proxy/setup/sentinel_conf.h"
 
 #include <algorithm>
+#include <format>
 #include <map>
 #include <set>
 #include <string_view>
@@ -148,6 +149,24 @@ Monitored monitored_in(const RedisConf& conf) {
   group.link.tls_key_file = path_in_conf(conf, use + "-key-file");
   group.link.tls_ca_file = path_in_conf(conf, "tls-ca-cert-file");
   return group;
+}
+
+std::vector<std::string> script_warnings_in(const RedisConf& conf) {
+  constexpr std::pair<const char*, const char*> kScripts[] = {
+      {"notification-script", "Alert on azimuth's metrics or log instead"},
+      {"client-reconfig-script",
+       "Every member serves writes, so point its clients or virtual IP at any ready member "
+       "instead"}};
+  std::vector<std::string> warnings;
+  for (const auto& [option, instead] : kScripts) {
+    const std::string script = sentinel_value(conf, option);
+    if (script.empty()) continue;
+    warnings.push_back(
+        std::format("azimuth will not run the Sentinel's {} {}. {}: see \"Scripts\" in the "
+                    "manual's sentinel.md",
+                    option, printable(script), instead));
+  }
+  return warnings;
 }
 
 Login sentinel_login_in(const RedisConf& conf, const Login& given, const std::string& known) {

@@ -29,6 +29,9 @@ struct Monitored {
 // Throws unless `conf` monitors exactly one master name, since a listener answers for only one.
 Monitored monitored_in(const RedisConf& conf);
 
+// Returns a warning for each script that the Sentinel runs, since azimuth runs none.
+std::vector<std::string> script_warnings_in(const RedisConf& conf);
+
 // Returns the login that the Sentinel asks of its clients, or an empty one if it asks for none.
 // The parts of `given` that are not empty choose the user and the password, and must be valid in
 // `conf`. `known` is one more password to try, since `conf` may hold only a hash.

@@ -1,6 +1,7 @@
 #include "proxy/setup/sentinel_move.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <filesystem>
 #include <utility>
 #include <vector>
@@ -51,6 +52,8 @@ SentinelMove::SentinelMove(const Options& given, bool founds) : options_(given) 
   file = std::filesystem::absolute(file);
   conf_ = must(load_redis_command({"redis-server", file})).conf;
   group_ = monitored_in(conf_);
+  for (const std::string& each : script_warnings_in(conf_))
+    std::fprintf(stderr, "Warning: %s.\n", each.c_str());
   RedisOptions& redis = options_.redis;
   if (founds) redis.usual_login = group_.login;
   redis.may_be_own = false;

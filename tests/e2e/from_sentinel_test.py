@@ -1,9 +1,11 @@
 """Follows the manual's move from real Sentinels, while a plain and a Sentinel-aware client write."""
-# load: 40 s, 20 % of a core
+# load: 60 s, 20 % of a core
 import contextlib
 import os
+import re
 import shutil
 import signal
+import subprocess
 import sys
 import threading
 from collections.abc import Callable
@@ -273,6 +275,63 @@ def an_interrupted_init_leaves_no_node_or_a_whole_one(stage: Stage) -> None:
         assert "azimuth join" in a.run("azimuth", "token")
         a.run("systemctl", "disable", "--now", "azimuth.service")
         assert a.ask("INCR", "k", port=6379, password="s3cret") == 2
+
+
+def confine(machine: Machine, on: bool) -> None:
+    """Drops new connections to the loopback ports that the kernel chooses, which SELinux forbids to Redis."""
+    rule = 'type filter hook output priority 0; oif "lo" tcp dport 32768-60999 tcp flags == syn drop'
+    script = f"table inet confined {{ chain out {{ {rule}; }}; }}\n" if on else "delete table inet confined\n"
+    with machine.place.net.inside():
+        subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True, timeout=20)
+
+
+@only_azimuth
+def a_redis_that_may_not_connect_to_its_tunnel_keeps_replicating(stage: Stage) -> None:
+    complaint = r"Redis does not connect to 127\.0\.0\.1:\d+.*SELinux"
+    with reader_at(stage, "abc") as reader:
+        a, b, c = reader.machines.values()
+        Site(reader, {}, {})
+        login = ("--requirepass", "s3cret", "--masterauth", "s3cret", "--repl-diskless-sync-delay", "0")
+        a.redis(*login)
+        b.redis(*login, "--replicaof", a.address, "6379")
+
+        def at_redis(machine: Machine, *command: Any) -> Any:
+            return machine.ask(*command, port=6379, password="s3cret")
+
+        def replicates() -> None:
+            count = wait_until(lambda: isinstance(n := at_redis(a, "INCR", "n"), int) and n, what="a write")
+            wait_until(lambda: at_redis(b, "GET", "n") == b"%d" % count, PATIENCE_SECONDS, "b has the write")
+
+        def is_reported() -> bool:
+            return any(each["name"] == "redis_not_connecting" for each in b.status().get("findings", []))
+
+        replicates()
+        (a.root / CONF[1:]).write_text(f"sentinel monitor shop {a.address} 6379 2\nsentinel auth-pass shop s3cret\n"
+                                       "sentinel notification-script shop /bin/page\n"
+                                       "sentinel client-reconfig-script shop /bin/move\n")
+        for machine in (a, b, c):
+            confine(machine, True)
+        refuses(a, *INIT, saying=f"notification-script /bin/page.*client-reconfig-script /bin/move.*{complaint}")
+        refuses(c, "init", "--from", a.address, saying=complaint, REDISCLI_AUTH="s3cret")
+        assert at_redis(a, "GET", "n") == b"1"
+        confine(a, False)
+        token = re.findall(r"azimuth1-\S+", a.run("azimuth", *INIT))[0]
+        refuses(b, "join", token, saying=complaint)
+        replicates()
+        confine(b, False)
+        b.run("azimuth", "join", token)
+        assert "event=redis_not_connecting" not in b.journal()
+
+        confine(b, True)
+        assert at_redis(b, "CLIENT", "KILL", "TYPE", "master") == 1
+        wait_until(is_reported, PATIENCE_SECONDS, "the running node reports it")
+        for command in ("status", "doctor"):
+            program = b.start("azimuth", command)
+            program.exit_code()
+            assert re.search(complaint, " ".join(program.output().split())), program.output()
+        confine(b, False)
+        wait_until(lambda: not is_reported(), PATIENCE_SECONDS, "the report has ended")
+        assert b.ask("GET", "n", password="s3cret") == b"2"
 
 
 if __name__ == "__main__":

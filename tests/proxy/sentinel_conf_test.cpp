@@ -22,6 +22,16 @@ std::string addresses_of(const std::string& text, const std::string& host = "10.
                 [](const setup::Listener& each) { return each.address.host; });
 }
 
+TEST_CASE("each script of a Sentinel gets a warning") {
+  CHECK(setup::script_warnings_in(conf_of("sentinel deny-scripts-reconfig yes\n")).empty());
+  const auto warnings =
+      setup::script_warnings_in(conf_of("sentinel client-reconfig-script shop /bin/move\n"
+                                        "SENTINEL notification-script shop \"/bin/page me\"\n"));
+  REQUIRE(warnings.size() == 2);
+  CHECK_THAT(warnings[0], Contains("notification-script /bin/page me"));
+  CHECK_THAT(warnings[1], Contains("client-reconfig-script /bin/move"));
+}
+
 TEST_CASE("a sentinel.conf names one group, and how the Sentinel reaches it") {
   const std::string monitor = "SENTINEL MONITOR shop fd00::1 7000 1\n";
   const setup::Monitored group = setup::monitored_in(

@@ -218,6 +218,7 @@ void TakeoverDriver::steer_redis(bool copies) {
     control.set_replica_login(copies ? *settings_.source : control.settings());
   }
   if (!copies) return tunnel_.close();
+  if (tunnel_.take_dialed()) control.pilot().on_dialed();
   tunnel_.lead_to(why_not_loaded().empty() ? watch_->address() : SocketAddress{},
                   tls_.target(settings_.source->address));
   const std::uint16_t port = tunnel_.open(tls_.tunnel);
