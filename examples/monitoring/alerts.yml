@@ -174,6 +174,14 @@ groups:
           summary: "The setup of {{ $labels.job }} needs attention: {{ $labels.finding }}"
           description: "`azimuth doctor` on any member names the nodes, and says how to mend it or mark it as meant."
 
+      - alert: AzimuthReplicaUsersDiffer
+        expr: max by (job) (azimuth_replicas_with_other_users) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica of {{ $labels.job }} has missed a change of users, which a failover would undo"
+          description: "`azimuth status` names the replica and the users. Repeat the change through azimuth, and save it."
+
       - alert: AzimuthShardDown
         expr: max by (job) (azimuth_shards_slots_served) < 16384
         for: 1m

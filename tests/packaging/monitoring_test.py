@@ -55,6 +55,9 @@ HISTORIES = [
     # A replica has inherited writes, and their former primary returns soon and merges them.
     ({"azimuth_set_aside_writes": "0 3 3 0x17", "azimuth_set_aside_files": "0x20"}, []),
     ({"azimuth_started_empty": "1x20"}, ["StartedEmpty"]),
+    ({"azimuth_replicas_with_other_users": "1x20"}, ["ReplicaUsersDiffer"]),
+    # An operator changes a user at one server after the other.
+    ({"azimuth_replicas_with_other_users": "0 1x4 0x14"}, []),
     ({"azimuth_isolated": "1x20"}, ["Isolated"]),
     ({"azimuth_member_ready": "0x20"}, ["MemberNotInSync"]),
     ({"azimuth_member_impaired": "1x20", 'azimuth_member_bad_probes_percent{cause="lost",': "35x20"},
