@@ -61,6 +61,7 @@ void fields(auto& codec, MaybeConst<NodeSetup> auto& m) {
   for (auto* list : {&m.skipped, &m.awaits_restart, &m.meant}) codec.list(*list, kAnyCount, text);
   codec(m.values_version.epoch, m.values_version.number, m.last_backup_unix_s);
   codec.list(m.certificates, kAnyCount, [&](auto& each) { text(each.first), codec(each.second); });
+  if (codec.more(!m.refused_secrets.empty())) codec.list(m.refused_secrets, kAnyCount, text);
 }
 
 std::string_view to_string(NodeSetup::Role role) { return name_of(kSetupRoleNames, role); }

@@ -47,6 +47,8 @@ struct NodeSetup {
   // When each certificate expires, in Unix seconds, by use: "listen.N", "redis" or "peer".
   std::map<std::string, std::uint64_t> certificates = {};
   std::uint64_t last_backup_unix_s = 0;  // 0: no backup was taken at this node
+  // The secrets whose new files the node has refused, such as "listen.0".
+  std::vector<std::string> refused_secrets = {};
 
   // Whether the node runs 0.6.0 or older. Such a node tells nothing, so only `role` is valid.
   bool is_older() const { return release.empty(); }
@@ -81,7 +83,7 @@ std::string_view to_string(NodeSetup::Role role);
 std::string key_of_port(std::string_view key, std::size_t index);
 
 // Returns what `settings` say of a setup. They are a result of with_cluster_values() for `values`.
-// The caller adds the release, `values_version`, `awaits_restart`, the certificates and the backup.
+// The caller adds the release, `values_version`, `awaits_restart`, the secrets and the backup.
 NodeSetup setup_of(const Settings& settings, const ClusterValues& values);
 
 // A longer encoding is not sent.

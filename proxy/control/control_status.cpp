@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/operations/setup_findings.h"
 #include "health/operations/dial_finding.h"
+#include "health/operations/secret_finding.h"
+#include "health/operations/setup_findings.h"
 #include "proxy/base/clock.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/control.h"
@@ -105,7 +106,12 @@ NodeReport Control::node_status() {
     add_reason(node.why, WhyCode::kCertificateExpired, each);
     node.findings.push_back(certificate_expired(each));
   }
-  for (const std::string& each : files_.faults()) add_reason(node.why, WhyCode::kFileRefused, each);
+  for (const auto& [secret, fault] : files_.faults()) {
+    node.findings.push_back(secret_refused(secret, fault));
+    add_reason(node.why, WhyCode::kFileRefused, node.findings.back().text);
+  }
+  if (node.cluster)
+    node.findings.append_range(secrets_refused_elsewhere(*node.cluster->setups, node.id));
   for (const Finding& each : listener_secrets_.faults()) {
     add_reason(node.why, WhyCode::kListenerLogin, each.text);
     node.findings.push_back(each);
@@ -328,6 +334,7 @@ void Control::share_setup() {
   own.awaits_restart = keys_awaiting_restart();
   for (const CertificateExpiry& each : certificates_.with_links(*settings_))
     own.certificates[each.use] = static_cast<uint64_t>(std::max<int64_t>(each.ends_unix_s, 0));
+  for (const auto& [secret, fault] : files_.faults()) own.refused_secrets.push_back(secret);
   const int64_t backup_s = admin_ ? admin_->transfers().last_backup.unix_s(*settings_) : 0;
   own.last_backup_unix_s = static_cast<uint64_t>(std::max<int64_t>(backup_s, 0));
   group_->share_setup(std::move(own));

@@ -5,6 +5,7 @@
 # full: tsan
 import json
 import os
+import re
 import secrets
 import socket
 import ssl
@@ -136,6 +137,13 @@ def a_node_that_keeps_the_old_key_is_shut_out_at_the_limit_and_returns_with_the_
         cluster.write(sidecar, "k", "v")
 
 
+def secrets_refused(node: ClusterNode) -> tuple[int, int]:
+    """Returns the number of the node's findings about refused secrets, and its metric."""
+    findings = [each for each in node.status().get("findings", []) if each["name"] == "secret_refused"]
+    (metric,) = re.findall(r"^azimuth_secrets_refused (\d+)$", node.get("/metrics")[1], re.M)
+    return len(findings), int(metric)
+
+
 @only_azimuth
 def renewed_certificates_are_taken_up_and_a_faulty_one_is_named(stage: Stage) -> None:
     authority = pki.Authority(harness.directory())
@@ -161,10 +169,15 @@ def renewed_certificates_are_taken_up_and_a_faulty_one_is_named(stage: Stage) ->
             wait_until(lambda: "listen.1 keeps" in why(primary) and "peer keeps" in why(primary), what="refusals")
             assert f"{primary.dir}/tls.crt" in status_text(stage, primary.admin_port)
             assert len(primary.events("secret_refused")) == 2 and presented(ports[primary.id]) == read(first.cert)
+            other = next(node for node in cluster.nodes if node is not primary)
+            wait_until(lambda: "files of listen.1, peer" in " ".join(status_text(stage, other.admin_port).split()),
+                       what="a warning at the other member")
+            assert (secrets_refused(primary), secrets_refused(other)) == ((2, 2), (1, 0))
             for node in cluster.nodes:
                 mount(node.dir, pem_files(second))
             wait_until(lambda: all(presented(port) == read(second.cert) for port in ports.values()), what="renewal")
             assert primary.status()["cluster"]["certificate_ends"] > ends and why(primary) == ""
+            wait_until(lambda: secrets_refused(primary) == secrets_refused(other) == (0, 0), what="no more warning")
         harness.in_time(cluster.agreed() == before, "there was an election")
 
 

@@ -99,6 +99,10 @@ void append_node_facts(Text& text, const NodeReport& node) {
               "restart. Labels: finding.");
   for (const std::string_view name : kSetupFindingNames)
     text.sample(std::ranges::count(node.findings, name, &Finding::name), {{"finding", name}});
+  text.single("azimuth_secrets_refused",
+              "How many certificates, passwords and keys this node could not renew, because their "
+              "new files are faulty.",
+              std::ranges::count(node.why, WhyCode::kFileRefused, &Why::code));
   text.single("azimuth_epoch",
               "The epoch, which grows with each election. It is 0 without a cluster.", node.epoch);
   if (node.redis) {

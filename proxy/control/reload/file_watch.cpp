@@ -88,11 +88,10 @@ void FileWatch::set_fault(const std::string& name, const std::string& why) {
   log_error("secret_refused", {{"for", name}, {"reason", why}});
 }
 
-std::vector<std::string> FileWatch::faults() const {
-  std::vector<std::string> all;
+std::map<std::string, std::string> FileWatch::faults() const {
+  std::map<std::string, std::string> all;
   for (const auto& [name, known] : watched_) {
-    if (known.fault.empty()) continue;
-    all.push_back(name + " keeps its old secret, since the new file is refused: " + known.fault);
+    if (!known.fault.empty()) all[name] = known.fault;
   }
   return all;
 }

@@ -43,8 +43,8 @@ class FileWatch {
   // Records why the secret `name` was refused, and logs the reason if it is new. An empty `why`
   // means that the secret was accepted.
   void set_fault(const std::string& name, const std::string& why);
-  // Returns one message for each secret whose latest reload has failed.
-  std::vector<std::string> faults() const;
+  // Returns why the latest reload has failed, by the name of each such secret.
+  std::map<std::string, std::string> faults() const;
 
  private:
   struct Watched {
