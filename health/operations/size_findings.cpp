@@ -75,8 +75,12 @@ Finding copy_buffer_finding(const SizeSight& sight, const ReplicaLimit& limit) {
 }  // namespace
 
 Findings size_findings(const SizeSight& sight) {
-  if (sight.data_bytes < kSizedDataBytesMin) return {};
   Findings all;
+  if (sight.data_bytes < kSizedDataBytesMin) {
+    if (sight.free_disk_bytes && *sight.free_disk_bytes < sight.data_bytes)
+      all.push_back(disk_size_finding(sight, *sight.free_disk_bytes));
+    return all;
+  }
   if (sight.memory_bytes != 0) all.push_back(memory_size_finding(sight));
   if (sight.free_disk_bytes) all.push_back(disk_size_finding(sight, *sight.free_disk_bytes));
   all.push_back(grace_period_finding(sight));
@@ -94,7 +98,8 @@ Finding copies_repeat(const std::string& node, unsigned copies) {
   return problem_of(
       "copies_repeat", node,
       std::format("{} has begun {} full copies in a row without catching up", node, copies),
-      "if the log of the Redis that sends them mentions output buffer limits, add memory, or raise "
+      "check that this member's disk has room for a copy. "
+      "If the log of the Redis that sends them mentions output buffer limits, add memory, or raise "
       "client-output-buffer-limit for replicas. Otherwise see sync_broken in this node's log");
 }
 

@@ -26,7 +26,8 @@ struct SizeSight {
   std::vector<std::string> lazy_free_off = {};  // those of kLazyFreeSettings that are `no`
 };
 
-// Returns findings that are at most warnings. Returns none for less than 64 MiB of data.
+// Returns findings that are at most warnings. Below 64 MiB of data, only a lack of disk space is
+// reported.
 Findings size_findings(const SizeSight& sight);
 
 // Reports that the member `node` has begun `copies` full copies without catching up.

@@ -13,6 +13,7 @@
 
 #include "conf/pod_name.h"
 #include "health/base/received_text.h"
+#include "health/operations/disk_finding.h"
 #include "health/operations/followed_findings.h"
 #include "health/operations/outdated_advice.h"
 #include "proxy/control/admin/status_reader.h"
@@ -359,6 +360,11 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   run.runs = run.runs || answers || refused;
   Findings all;
   if (installed && installed->account) all = denied_files(*options, *installed->account);
+  if (settings.cluster || runs_redis(settings))
+    append_findings(all, full_disk_findings(settings.node.data_dir, "node.data_dir"));
+  // This Redis may be down because of its disk, and then cannot name its folder.
+  if (runs_redis(settings))
+    append_findings(all, full_disk_findings(redis_directory(settings), "Redis's folder"));
   append_findings(all, examine(*options, status, installed, run));
   if (settings.admin && settings.admin->password.empty() && !guarded) {
     append_findings(all, admin_findings(settings));
@@ -371,6 +377,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
     std::erase_if(all, [&](const Finding& each) { return each.name == placement->name; });
   add_findings_of_node(node.findings, all);
   add_members_too_old(node.why, all);
+  blame_full_disks(all);
   node.findings = std::move(all);
   // If the node did not answer, `ready` is false only because its status is empty. Set it to true,
   // so that diagnose() does not report "not ready" without a reason. The code below writes the

@@ -4,6 +4,7 @@
 #include <grp.h>
 #include <pwd.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -18,6 +19,7 @@
 #include <sstream>
 
 #include "conf/settings_table.h"
+#include "health/operations/disk_finding.h"
 #include "health/operations/production_findings.h"
 #include "health/operations/size_findings.h"
 #include "session/info_fields.h"
@@ -145,7 +147,7 @@ Installation find_installation(const std::string& file, const Settings& settings
   const auto property = [&](const char* name) { return std::string(named_part(unit, name, '\n')); };
   Installation found;
   if (property("ExecStart").find(file) == std::string::npos) {
-    struct stat folder {};
+    struct stat folder{};
     if (::stat(settings.node.data_dir.c_str(), &folder) != 0) return found;
     found.account = account_of(std::to_string(folder.st_uid), "");
     return found;
@@ -214,7 +216,25 @@ std::optional<std::uint64_t> free_bytes_in(const std::string& folder) {
   return space.available;
 }
 
-void look_at_process(const std::string& pid, const std::string& folder,
+Findings full_disk_findings(const std::string& folder, const std::string& what) {
+  std::error_code error;
+  fs::path top = fs::canonical(folder, error);
+  struct statvfs disk{};
+  if (error || ::statvfs(top.c_str(), &disk) != 0 || (disk.f_flag & ST_RDONLY) != 0) return {};
+  const auto device_of = [](const fs::path& path) {
+    struct stat info{};
+    return ::stat(path.c_str(), &info) == 0 ? info.st_dev : 0;
+  };
+  while (top.has_relative_path() && device_of(top.parent_path()) == device_of(top))
+    top = top.parent_path();
+  const std::optional<Finding> full =
+      disk_full({top, disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, disk.f_files,
+                 disk.f_favail},
+                what);
+  return full ? Findings{*full} : Findings{};
+}
+
+bool look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight) {
   const std::string process = "/proc/" + pid;
   std::ifstream file(process + "/status");
@@ -222,7 +242,7 @@ void look_at_process(const std::string& pid, const std::string& folder,
   const auto field = [&](const char* name) { return std::string(info_value(status, name)); };
   std::istringstream users(field("Uid")), groups(field("Gid")), more(field("Groups"));
   Account account;
-  if (!(users >> account.user && groups >> account.groups.front())) return;
+  if (!(users >> account.user && groups >> account.groups.front())) return false;
   account.groups.insert(account.groups.end(), std::istream_iterator<gid_t>(more), {});
   // Switch to Redis's user. In a container, even root may not follow another user's links in
   // /proc/PID.
@@ -231,16 +251,17 @@ void look_at_process(const std::string& pid, const std::string& folder,
   // Check that `pid` really is this Redis, whose working directory is always its `dir` setting. If
   // the process has another working directory, Redis runs in another PID namespace, and `pid`
   // belongs to an unrelated process here.
-  if (!works_in(pid, folder)) return;
+  if (!works_in(pid, folder)) return false;
   const std::string program = fs::read_symlink(process + "/exe", error);
   sight.program_replaced = program.ends_with(" (deleted)");
   sight.user = account.user;
-  if (!acting->is_denied(process + "/cwd", W_OK | X_OK)) return;
+  if (!acting->is_denied(process + "/cwd", W_OK | X_OK)) return true;
   sight.denied_folder = folder;
   const fs::path log = fs::read_symlink(process + "/fd/1", error);
   acting.reset();  // switch back, because Redis's user may be unable to list the folder
   sight.folder_is_shared =
       folder != without_links(own_folder) && !holds_only_redis_files(folder, log);
+  return true;
 }
 
 std::optional<int> overcommit_policy_for(const RedisSight& sight) {

@@ -52,14 +52,16 @@ Findings denied_files(const RunOptions& options, const Account& account);
 
 // Inspects a local Redis through /proc, and adds the results to `sight`. `pid` and `folder` are the
 // process_id and `dir` that Redis reports. `own_folder` is the node's folder for Redis inside
-// data_dir.
-void look_at_process(const std::string& pid, const std::string& folder,
+// data_dir. Returns false if that process is not seen on this machine.
+bool look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight);
 
 // Whether the process `pid` is seen to have `folder` as its working directory.
 bool works_in(const std::string& pid, const std::string& folder);
 // Returns the free space on the disk of `folder`, or nullopt if it cannot be read.
 std::optional<std::uint64_t> free_bytes_in(const std::string& folder);
+// Reports if the disk of `folder` is full. `what` describes the folder, as for disk_full().
+Findings full_disk_findings(const std::string& folder, const std::string& what);
 
 // Returns this machine's vm.overcommit_memory setting. Returns nullopt if the setting cannot be
 // read, or if the Redis that `sight` describes does not appear to run on this machine.

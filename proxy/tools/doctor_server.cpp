@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "health/base/numbers.h"
+#include "health/operations/disk_finding.h"
 #include "health/operations/followed_findings.h"
 #include "health/operations/overcommit_finding.h"
 #include "health/redis/redis_pilot_settings.h"
@@ -94,8 +95,10 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   }
   RedisSight sight{address};
   apply_info(sight.state, text);
-  if (!trouble_with_disk(sight.state).empty())
-    sight.state.ping = refusal_of(redis.reply_to({"PING"}).text.value_or(""));
+  if (!trouble_with_disk(sight.state).empty()) {
+    answers.ping = redis.reply_to({"PING"}).text.value_or("");
+    sight.state.ping = refusal_of(answers.ping);
+  }
   sight.appends = info_value(text, "aof_enabled") == "1";
   read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
   sight.sharded = settings.shards.has_value();
@@ -117,11 +120,18 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
 Findings judge_server(ServerAnswers& answers, const Settings& settings) {
   if (!answers.sight) return {};
   RedisSight& sight = *answers.sight;
-  if (is_loopback_address(sight.address)) {
-    look_at_process(std::string(info_value(answers.info, "process_id")), answers.folder,
-                    redis_directory(settings), sight);
-  }
-  Findings findings = redis_findings(sight);
+  const bool is_here = is_loopback_address(sight.address) &&
+                       look_at_process(std::string(info_value(answers.info, "process_id")),
+                                       answers.folder, redis_directory(settings), sight);
+  // A replica writes each full copy to its disk, even if it saves nothing.
+  const bool uses_disk = sight.member || sight.appends || sight.saves.value_or(false) ||
+                         sight.state.role == RedisRole::kReplica;
+  Findings findings;
+  if (uses_disk && (is_here || sight.is_own))
+    findings = full_disk_findings(answers.folder, "Redis's folder " + answers.folder);
+  if (const auto said = disk_full_by_reply(sight.address, answers.ping); said && findings.empty())
+    findings.push_back(*said);
+  findings.append_range(redis_findings(sight));
   if (may_erase_replicas(sight.state, settings) &&
       !info_value(answers.info, "aof_enabled").empty()) {
     if (const auto found = old_data_finding(sight, answers.is_managed))

@@ -20,6 +20,7 @@ struct ServerAnswers {
   bool is_managed = false;          // it offers no CONFIG, as a managed service does
   std::optional<RedisSight> sight;  // unset if it has not answered INFO
   std::string info;                 // the reply to INFO
+  std::string ping;                 // the reply to PING, if INFO shows trouble with the disk
   std::string save, folder;         // its settings `save` and `dir`; empty if unknown
 };
 

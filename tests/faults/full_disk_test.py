@@ -3,9 +3,11 @@ the voters can still save the election's result on disk."""
 # load: 10 s, 25 % of a core
 # full: release --server redis-8.8
 import contextlib
+import json
 import os
 import pathlib
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 
@@ -25,7 +27,7 @@ def small_disk(node: ClusterNode) -> Iterator[None]:
     """Mounts a 256 kB tmpfs as the node's data_dir, in a mount namespace that only this thread enters."""
     os.mkdir(node.data_dir)
     if (LIBC.unshare(CLONE_NEWNS) != 0 or LIBC.mount(None, b"/", None, MS_REC | MS_PRIVATE, None) != 0
-            or LIBC.mount(b"none", node.data_dir.encode(), b"tmpfs", 0, b"size=256k,mode=700") != 0):
+            or LIBC.mount(b"none", node.data_dir.encode(), b"tmpfs", 0, b"size=256k,nr_inodes=200,mode=700") != 0):
         raise harness.Skipped("mounting a disk needs root")
     try:
         yield
@@ -95,6 +97,28 @@ def a_primary_stays_until_a_majority_can_save(stage: Stage) -> None:
         obstacles[1].rmdir()
         successor = cluster.wait_primary(but=primary, among=[node for node in cluster.nodes if node is not primary])
         cluster.write(successor, "k", "again")
+
+
+@only_azimuth
+def doctor_names_a_disk_without_room_or_inodes(stage: Stage) -> None:
+    with Cluster(stage, members=1, errors=True, start=False) as cluster, small_disk(cluster.nodes[0]):
+        node = cluster.nodes[0]
+        node.start()
+        cluster.wait_whole()
+
+        def full_disks() -> str:
+            said = subprocess.run([stage.binary, "doctor", node.file, "--json"], capture_output=True, timeout=120)
+            return "".join(each["text"] for each in json.loads(said.stdout) if each["name"] == "disk_full")
+
+        assert full_disks() == ""
+        fill_disk(node)
+        assert f"the disk of node.data_dir is full: {node.data_dir} has" in full_disks()
+        os.remove(os.path.join(node.data_dir, "ballast"))
+        assert full_disks() == ""
+        with contextlib.suppress(OSError):
+            for number in range(200):
+                pathlib.Path(node.data_dir, f"empty{number}").touch()
+        assert "inodes left" in full_disks()
 
 
 def blocks(obstacle: pathlib.Path) -> bool:

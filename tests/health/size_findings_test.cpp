@@ -43,6 +43,11 @@ TEST_CASE("a member that is sized as the checklist says passes, and each shortag
     sight.data_bytes = kMiB;
     CHECK(size_findings(sight).empty());
   }
+  SECTION("little data, and less room on the disk") {
+    sight.data_bytes = 30 * kMiB;
+    sight.free_disk_bytes = 5 * kMiB;
+    CHECK(warnings_at(sight) == "disk_size ");
+  }
 }
 
 TEST_CASE("a size that is unknown causes no warning") {
