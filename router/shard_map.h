@@ -22,6 +22,9 @@ struct ShardServer {
   bool diverged = false;  // true for a replica that has failed to apply a write (invariant I15)
   bool electable = true;  // false if the server has cluster-replica-no-failover
   bool linked = true;     // false for a replica that stays without a link to its living primary
+  // It has no slots, has been failed for long, and is not in the settings
+  // (health/shards/README.md).
+  bool gone = false;
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
 };

@@ -24,16 +24,21 @@ bool adds_password(const std::vector<std::string>& rules) {
 
 // INFO lists each replica in a line such as
 // `slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0`.
-std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& topology) {
-  std::vector<Endpoint> unknown;
+std::vector<Endpoint> connected_replicas(std::string_view info) {
+  std::vector<Endpoint> replicas;
   const InfoFields fields(info);
   for (const auto& [key, line] : fields.all()) {
     if (!key.starts_with("slave")) continue;
     // Skip an entry without a valid address. A tool such as `redis-cli --replica` announces port 0,
     // and has no users that a change would need to reach.
     const auto at = announced_address(named_part(line, "ip", ','), named_part(line, "port", ','));
-    if (at) unknown.push_back(*at);
+    if (at) replicas.push_back(*at);
   }
+  return replicas;
+}
+
+std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& topology) {
+  std::vector<Endpoint> unknown = connected_replicas(info);
   std::size_t at_other_addresses = 0;
   for (const Member& member : topology.members) {
     if (&member == topology.primary_member()) continue;

@@ -12,6 +12,9 @@
 
 namespace azimuth {
 
+// Returns the addresses of the replicas in a primary's INFO replication.
+std::vector<Endpoint> connected_replicas(std::string_view info);
+
 // Returns the replicas that the primary's INFO replication (`info`) lists but `topology` lacks.
 // Behind NAT, the primary lists a replica under another address than azimuth knows. So the result
 // is empty unless there are more unmatched addresses than unmatched members that are ready. A

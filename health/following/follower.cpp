@@ -8,6 +8,7 @@
 #include "conf/letters.h"
 #include "conf/text.h"
 #include "health/base/lookup.h"
+#include "health/following/followed_changes.h"
 #include "router/read_sample.h"
 #include "session/replication_info.h"
 #include "session/reply_framer.h"
@@ -126,6 +127,9 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
     server.provable = info.provable;
     server.acknowledged = acknowledged_offsets(info.reply);
   }
+  // A replica that no Sentinel can reach or log in to is not gone while it replicates.
+  if (!info.thorough) return;
+  for (const Endpoint& each : connected_replicas(info.reply)) panel_.replicas().on_alive(each, now);
 }
 
 void Follower::on_trouble(const Endpoint& address, Contact contact, const std::string& why) {
@@ -300,6 +304,21 @@ Topology Follower::topology() const {
       leader->provable && leader->contact != Contact::kRefuses && !lineage_.replid().empty();
   if (leader->state.evicts_unused) topology.counted_reads = kCountedReadsMax / kFollowersAssumed;
   return topology;
+}
+
+std::vector<ReplicaUsers::Pair> Follower::replica_pairs() const {
+  std::vector<ReplicaUsers::Pair> pairs;
+  const FollowedServer* const leader = primary();
+  if (leader == nullptr || panel_.seats().empty()) return pairs;
+  const auto is_replica = [](const FollowedServer& each) {
+    return each.answers() && each.state.role == RedisRole::kReplica && !each.state.loading;
+  };
+  for (const FollowedServer* each : distinct(is_replica)) {
+    // A server from the settings is never gone, so no change has missed it in silence.
+    const bool returned = !each->listed && panel_.replicas().has_returned(each->address);
+    pairs.push_back({each->address, leader->address, returned});
+  }
+  return pairs;
 }
 
 unsigned Follower::quorum_replicas() const {

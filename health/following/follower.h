@@ -17,6 +17,7 @@
 
 #include "conf/instant.h"
 #include "conf/settings.h"
+#include "health/following/replica_users.h"
 #include "health/following/sentinel_panel.h"
 #include "health/redis/divergence.h"
 #include "health/redis/redis_state.h"
@@ -113,6 +114,9 @@ class Follower {
   // Whether this INFO reply comes from a new primary, rather than the current or a replaced one.
   bool shows_new_primary(std::string_view info) const;
   Topology topology() const;
+  // Returns the replicas whose users are compared with the primary's. Without Sentinels there are
+  // none, since no server counts as gone then.
+  std::vector<ReplicaUsers::Pair> replica_pairs() const;
   // Returns how many replicas must confirm a write with `quorum` durability. That is the number of
   // replicas that have acknowledged any offset, but at least one.
   unsigned quorum_replicas() const;

@@ -14,6 +14,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSentinelTextBytesMax = 200;
+constexpr std::size_t kQuickQuestions = 2;  // the requests of a poll that is not thorough
 // The most discovered Sentinel addresses to poll. Half of the limit is for addresses that other
 // Sentinels list now, and half for addresses that they listed earlier.
 constexpr std::size_t kDiscoveredSeatsMax = 2 * kDiscoveredMax;
@@ -45,7 +46,7 @@ void add_address(std::vector<Endpoint>& list, const Endpoint& address) {
 }
 
 struct SentinelEntry {
-  std::string_view host, port, run_id, flags, config_epoch, down_after_ms;
+  std::string_view host, port, run_id, flags, config_epoch, down_after_ms, down_ms;
 };
 
 // Parses an array of alternating field names and values.
@@ -61,6 +62,7 @@ std::optional<SentinelEntry> read_sentinel_entry(ReplyReader& reader) {
     if (key.text == "flags") entry.flags = value.text;
     if (key.text == "config-epoch") entry.config_epoch = value.text;
     if (key.text == "down-after-milliseconds") entry.down_after_ms = value.text;
+    if (key.text == "s-down-time") entry.down_ms = value.text;
   }
   return entry;
 }
@@ -71,14 +73,22 @@ std::vector<SentinelReport::Server> read_sentinel_list(std::string_view reply) {
   ReplyReader reader(reply);
   ReplyElement array;
   if (!reader.next(array)) return list;
-  while (list.size() < kDiscoveredMax) {
-    const std::optional<SentinelEntry> entry = read_sentinel_entry(reader);
-    if (!entry) break;
-    if (const auto address = announced_address(entry->host, entry->port)) {
-      list.push_back({*address, std::string(entry->run_id)});
-    }
+  while (const std::optional<SentinelEntry> entry = read_sentinel_entry(reader)) {
+    const std::optional<Endpoint> address = announced_address(entry->host, entry->port);
+    if (!address) continue;
+    // After a restart, a Sentinel marks no replica as down for down-after-milliseconds. But it has
+    // no run id for those that it has not reached.
+    const bool up = !entry->flags.contains("s_down") && !entry->run_id.empty();
+    Duration down_for;
+    read_number(entry->down_ms, down_for.ms);
+    list.push_back({*address, std::string(entry->run_id), up, std::max(down_for, Duration())});
   }
   return list;
+}
+
+// A dead Sentinel costs only a poll, so s-down-time alone decides whether it is gone.
+std::vector<SentinelReport::Server> read_other_sentinels(std::string_view reply) {
+  return ListedReplicas().select(read_sentinel_list(reply), {});
 }
 
 std::optional<Endpoint> read_named_address(std::string_view reply) {
@@ -104,7 +114,7 @@ Error sentinel_fault(std::string_view why) {
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough) {
   std::vector<std::string> requests;
   for (const char* what : {"master", "get-master-addr-by-name", "replicas", "sentinels"}) {
-    if (requests.size() == 2 && !thorough) break;
+    if (requests.size() == kQuickQuestions && !thorough) break;
     requests.push_back(encode_request(std::vector<std::string_view>{"SENTINEL", what, name}));
   }
   if (thorough)
@@ -115,7 +125,7 @@ std::vector<std::string> sentinel_questions(std::string_view name, bool thorough
 Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies,
                                             const SentinelReport& before) {
   const bool thorough = replies.size() == 5;
-  AZIMUTH_CHECK(thorough || replies.size() == 2);
+  AZIMUTH_CHECK(thorough || replies.size() == kQuickQuestions);
   for (const std::string& reply : replies.first(2)) {
     ReplyElement error;
     if (ReplyReader(reply).next(error) && error.is_error()) return sentinel_fault(error.text);
@@ -130,7 +140,7 @@ Result<SentinelReport> read_sentinel_report(std::span<const std::string> replies
   read_number(master->config_epoch, word.config_epoch);
   read_number(master->down_after_ms, word.down_after_ms);
   word.replicas = thorough ? read_sentinel_list(replies[2]) : before.replicas;
-  word.sentinels = thorough ? read_sentinel_list(replies[3]) : before.sentinels;
+  word.sentinels = thorough ? read_other_sentinels(replies[3]) : before.sentinels;
   word.id = thorough ? read_sentinel_id(replies[4]) : before.id;
   // From the promotion to the end of a failover, SENTINEL MASTER still describes the old primary.
   // So use its run id and flags only if it describes the server that get-master-addr-by-name gives.
@@ -152,11 +162,17 @@ SentinelPanel::SentinelPanel(const std::vector<Endpoint>& listed) {
 }
 
 void SentinelPanel::on_replies(const Endpoint& address, const std::string& reached,
-                               std::span<const std::string> replies) {
+                               std::span<const std::string> replies, Instant now) {
   for (Seat& seat : seats_) {
     if (seat.address != address) continue;
     Result<SentinelReport> word = read_sentinel_report(replies, seat.word);
     if (!word.ok()) return on_trouble(address, Contact::kRefuses, word.error().message);
+    if (replies.size() > kQuickQuestions) {
+      replicas_.on_list(word->replicas, now);
+      // is_ours() looks for the last primary among the replicas, however long that has been down.
+      if (verdict_) replicas_.on_alive(verdict_->primary.address, now);
+      word->replicas = replicas_.select(word->replicas, now);
+    }
     seat.contact = Contact::kAnswers;
     seat.trouble.clear();
     seat.reached = reached;
@@ -278,10 +294,15 @@ bool SentinelPanel::carries(const SentinelReport& word, bool afresh) const {
 void SentinelPanel::discover_servers() {
   std::vector<Endpoint> servers;
   if (verdict_) servers.push_back(verdict_->primary.address);
-  for (const Seat& seat : seats_) {
-    if (!answers_as_ours(seat)) continue;
-    add_address(servers, seat.word.primary.address);
-    for (const auto& each : seat.word.replicas) add_address(servers, each.address);
+  // One Sentinel's dead replicas must not take the place of a living one that only another knows.
+  for (const bool up : {true, false}) {
+    for (const Seat& seat : seats_) {
+      if (!answers_as_ours(seat)) continue;
+      add_address(servers, seat.word.primary.address);
+      for (const auto& each : seat.word.replicas) {
+        if (each.up == up) add_address(servers, each.address);
+      }
+    }
   }
   servers_ = std::move(servers);
 }
@@ -293,12 +314,17 @@ void SentinelPanel::renew_seats(Instant now) {
   std::vector<Endpoint> wanted;
   for (Seat& seat : seats_) {
     if (calm_ && seat.heard_at && now - *seat.heard_at >= kGoneAfter) seat.heard_at.reset();
-    if (!answers_as_ours(seat)) continue;
-    for (const SentinelReport::Server& entry : seat.word.sentinels) {
-      const auto reaches = [&](const Seat& each) {
-        return answers_as_ours(each) && has_id_of(each, entry);
-      };
-      if (std::ranges::none_of(seats_, reaches)) add_address(wanted, entry.address);
+  }
+  for (const bool up : {true, false}) {
+    for (const Seat& seat : seats_) {
+      if (!answers_as_ours(seat)) continue;
+      for (const SentinelReport::Server& entry : seat.word.sentinels) {
+        const auto reaches = [&](const Seat& each) {
+          return has_id_of(each, entry) && answers_as_ours(each);
+        };
+        if (entry.up == up && std::ranges::none_of(seats_, reaches))
+          add_address(wanted, entry.address);
+      }
     }
   }
   std::erase_if(seats_, [&](const Seat& seat) {

@@ -19,17 +19,12 @@
 #include "conf/endpoint.h"
 #include "conf/instant.h"
 #include "conf/result.h"
+#include "health/following/listed_replicas.h"
 
 namespace azimuth {
 
-// Limits how many servers, and how many Sentinels, azimuth learns from the Sentinels' replies.
-inline constexpr std::size_t kDiscoveredMax = 32;
-
 struct SentinelReport {
-  struct Server {
-    Endpoint address;
-    std::string run_id;  // empty until the Sentinel has read this server's INFO
-  };
+  using Server = ListedServer;
 
   std::string id;  // This Sentinel's id. Empty before Redis 6.2, or if SENTINEL MYID is refused.
   Server primary;
@@ -37,8 +32,9 @@ struct SentinelReport {
   bool primary_down = false;
   bool failing_over = false;  // this Sentinel is about to promote a replica in place of `primary`
   std::uint64_t down_after_ms = 0;
-  std::vector<Server> replicas;
-  std::vector<Server> sentinels;  // the other Sentinels that this Sentinel knows
+  std::vector<Server> replicas;  // in a SentinelPanel, only those of ListedReplicas::select()
+  // At most kDiscoveredMax of the other Sentinels that this Sentinel knows, the living ones first.
+  std::vector<Server> sentinels;
 };
 
 // Returns the requests for one poll of a Sentinel about the group `name`. Only a `thorough` poll
@@ -85,8 +81,10 @@ class SentinelPanel {
 
   // `replies` answer sentinel_questions(). An address that is not in seats() is ignored.
   void on_replies(const Endpoint& address, const std::string& reached,
-                  std::span<const std::string> replies);
+                  std::span<const std::string> replies, Instant now);
   void on_trouble(const Endpoint& address, Contact contact, const std::string& why);
+  ListedReplicas& replicas() { return replicas_; }
+  const ListedReplicas& replicas() const { return replicas_; }
   // Recomputes the results of the getters below. Set `afresh` if the current verdict has given no
   // usable primary for a long time. The report with the most votes then wins even without a
   // majority.
@@ -125,6 +123,7 @@ class SentinelPanel {
   void renew_seats(Instant now);
 
   std::vector<Seat> seats_;
+  ListedReplicas replicas_;
   std::optional<SentinelReport> verdict_;
   std::vector<Endpoint> servers_;
   bool failing_over_ = false;

@@ -1,13 +1,17 @@
 #include "health/operations/followed_findings.h"
 
 #include <algorithm>
+#include <format>
 #include <map>
 #include <set>
 #include <tuple>
 #include <utility>
 #include <vector>
 
+#include "conf/quoted.h"
 #include "health/base/why.h"
+#include "health/following/listed_replicas.h"
+#include "health/shards/redis_cli.h"
 
 namespace azimuth {
 namespace {
@@ -95,6 +99,46 @@ Finding quorum_pause_finding(const ShardMap& map, std::uint64_t node_timeout_ms)
       "for about 6 s, send `CONFIG SET cluster-node-timeout 4000` to every server, and put that "
       "into its redis.conf. A command that blocks a primary for over 4 s can then cause a failover";
   return finding;
+}
+
+Finding replica_users_differ(const std::string& replica, const std::string& primary,
+                             std::vector<std::string> users) {
+  const char* const noun = users.size() == 1 ? "user" : "users";
+  for (std::string& each : users) each = quoted_in_error(each);
+  return warning_of(
+      "replica_users", replica,
+      std::format("the replica {} differs from its primary {} in the {} {}. A failover to it "
+                  "would change who may log in, or with which rights",
+                  replica, primary, noun, listed(first_few(std::move(users)))),
+      "compare `ACL LIST` at both, repeat the missing ACL SETUSER or ACL DELUSER through azimuth, "
+      "and save the users. If the difference is meant, add the user to redis.unshared_users");
+}
+
+std::size_t count_replicas_with_other_users(const Findings& findings) {
+  return static_cast<std::size_t>(std::ranges::count_if(findings, [](const Finding& each) {
+    return each.name == "replica_users" && each.level == Finding::Level::kProblem;
+  }));
+}
+
+Finding replica_users_unknown(const std::string& replica, std::string_view error) {
+  return warning_of("replica_users_unknown", replica,
+                    std::format("the replica {} is back after a long time, and may have missed "
+                                "changes of users. Azimuth cannot check that: {}",
+                                replica, printable(error, kQuotedInErrorBytesMax)),
+                    "give azimuth's own login `+acl|list +acl|getuser` at each server");
+}
+
+Finding servers_gone(std::vector<std::string> addresses, std::string_view removal,
+                     bool has_replica) {
+  const std::string text =
+      std::format("azimuth ignores the servers that have been down for over {} minutes: {}",
+                  kServerGoneAfter.ms / 60'000, listed(first_few(std::move(addresses))));
+  if (has_replica) {
+    return {Finding::Level::kOk, "servers_gone", "servers",
+            std::format("{}. {} removes them", text, removal)};
+  }
+  return warning_of("servers_gone", "servers", text + ". A primary is left without a replica",
+                    "start one of them, or add a replica");
 }
 
 Finding not_examined(const std::string& address) {

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "health/operations/findings.h"
 #include "router/shard_map.h"
@@ -26,6 +28,18 @@ std::optional<Finding> min_replicas_finding(const ShardMap& map);
 // cluster-node-timeout. That is a warning if the pause exceeds eight seconds, and a shorter timeout
 // would help: some shard has a second replica.
 Finding quorum_pause_finding(const ShardMap& map, std::uint64_t node_timeout_ms);
+
+// Warns that the ACL `users`, of which there is at least one, differ between the two servers.
+Finding replica_users_differ(const std::string& replica, const std::string& primary,
+                             std::vector<std::string> users);
+// Counts the findings of replica_users_differ() that have been raised to a problem.
+std::size_t count_replicas_with_other_users(const Findings& findings);
+// Warns that a replica is back after a long time, and that ACL LIST has got `error`.
+Finding replica_users_unknown(const std::string& replica, std::string_view error);
+// Names the `addresses`, at least one, that are gone (kServerGoneAfter) but still listed. `removal`
+// is the command that removes them. It is a warning unless each primary still `has_replica`.
+Finding servers_gone(std::vector<std::string> addresses, std::string_view removal,
+                     bool has_replica);
 
 // Reports that `azimuth doctor` ran out of time before it reached the server at `address`.
 Finding not_examined(const std::string& address);

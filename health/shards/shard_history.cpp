@@ -64,7 +64,7 @@ void ShardHistory::match_map(Instant now, history::SeenRecords& records) {
   std::map<std::string, Watched*> by_id;
   id_at_.clear();
   const auto add = [&](const ShardServer& server, Watched* to) {
-    if (to == nullptr && !by_id_.contains(server.id)) return;
+    if (server.gone || (to == nullptr && !by_id_.contains(server.id))) return;
     if (to == nullptr) to = by_id_.at(server.id);
     rosters[to].servers.push_back({server.id, to_string(server.endpoint), server.diverged});
     by_id[server.id] = to;

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "conf/letters.h"
+#include "health/following/listed_replicas.h"
 #include "router/slots.h"
 
 namespace azimuth {
@@ -110,7 +111,8 @@ void ShardSurvey::on_trouble(const Endpoint& asked, const std::string& reached,
   server.trouble = why.empty() ? "it answers with an empty error" : with_advice(why);
   server.well = false;
   server.silent = silent;
-  server.due = now + kRevisitTroubled;
+  const KnownNode* const known = find_in(nodes_, server.id);
+  server.due = now + (known != nullptr && known->gone ? kRevisitLeast : kRevisitTroubled);
 }
 
 // A cut concerns all servers at once, so service() must not wait for their routine polls, neither
@@ -307,6 +309,7 @@ void ShardSurvey::decide(Instant now) {
   if (view_.nodes.empty()) choose_cluster(now);
   if (view_.nodes.empty()) return;
   choose_addresses();
+  note_gone(now);
   for (const auto& [name, server] : servers_) {
     if (!server.well || server.id.empty() || server.own_id.empty()) continue;
     if (server.own_id == server.id) continue;
@@ -320,9 +323,27 @@ void ShardSurvey::decide(Instant now) {
   choose_home(now);
 }
 
+// A node that is listed in the settings is never gone, since the operator expects it.
+void ShardSurvey::note_gone(Instant now) {
+  for (const ShardView::Node& node : view_.nodes) {
+    KnownNode& known = nodes_.at(node.id);
+    const Duration* const failed_for = find_in(view_.failed_for, node.id);
+    known.failed_since =
+        failed_for != nullptr ? earlier_of(known.failed_since, view_at_ - *failed_for) : kNever;
+    const auto is_it = [&](const FollowedNode& seed) {
+      return seed.address == known.endpoint || find(seed.address)->own_id == node.id;
+    };
+    known.gone = node.failed && node.slots.empty() &&
+                 now - known.failed_since >= kServerGoneAfter &&
+                 std::ranges::none_of(seeds_, is_it);
+    known.was_gone = known.was_gone || known.gone;
+  }
+}
+
 ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
   ShardServer out{node.id, nodes_.at(node.id).endpoint, {}, node.zone, !node.failed};
   out.electable = node.electable;
+  out.gone = nodes_.at(node.id).gone;
   // A server of another cluster gets no address, so that no command is sent to it.
   if (const Server* const server = find(node); server != nullptr && !server->foreign) {
     out.address = has_numeric_host(out.endpoint) ? to_string(out.endpoint) : server->reached;
@@ -505,6 +526,23 @@ std::map<std::string, std::string> ShardSurvey::troubles() const {
     if (server.divergence.found()) all.emplace(name, "it " + std::string(kDivergedText));
   }
   return all;
+}
+
+std::vector<ReplicaUsers::Pair> ShardSurvey::replica_pairs() const {
+  std::vector<ReplicaUsers::Pair> pairs;
+  if (!map_) return pairs;
+  const auto answers = [this](const ShardServer& each) {
+    return each.online && knows(each.id) && id_at(each.endpoint) == each.id;
+  };
+  for (const Shard& shard : map_->shards) {
+    if (!answers(shard.primary)) continue;
+    for (const ShardServer& each : shard.replicas) {
+      if (!answers(each)) continue;
+      pairs.push_back(
+          {each.endpoint, shard.primary.endpoint, nodes_.at(each.id).was_gone, each.electable});
+    }
+  }
+  return pairs;
 }
 
 std::vector<std::string> ShardSurvey::diverged() const {

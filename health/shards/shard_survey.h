@@ -15,6 +15,7 @@
 #include "conf/instant.h"
 #include "conf/settings.h"
 #include "health/base/lookup.h"
+#include "health/following/replica_users.h"
 #include "health/redis/divergence.h"
 #include "health/shards/shard_outage.h"
 #include "health/shards/shard_service.h"
@@ -62,6 +63,8 @@ class ShardSurvey {
   std::map<std::string, std::string> troubles() const;
   // The endpoints of the replicas that have failed to apply a write.
   std::vector<std::string> diverged() const;
+  // Returns the replicas whose users are compared with their primary's.
+  std::vector<ReplicaUsers::Pair> replica_pairs() const;
   bool knows(std::string_view id) const { return view_.find(id) != nullptr; }
   const std::optional<ShardServer>& home() const { return home_; }
   // Returns the primaries that own slots, answer, and have not newly joined. The oldest
@@ -104,6 +107,9 @@ class ShardSurvey {
     Endpoint endpoint;  // The node's address in the slot map.
     Endpoint hearsay;   // The address that another server last listed for this node.
     Instant new_until;  // A node that joined after the first view counts as new until this time.
+    Instant failed_since = kNever;
+    bool gone = false;  // as in ShardServer
+    bool was_gone = false;
   };
 
   const Server* find(const Endpoint& at) const { return find_in(servers_, to_string(at)); }
@@ -118,6 +124,7 @@ class ShardSurvey {
   void note_hearsay(const ShardView& view);
   std::vector<Endpoint> addresses_of(const ShardView::Node& node) const;
   void choose_addresses();
+  void note_gone(Instant now);
   void choose_home(Instant now);
   ShardServer server_of(const ShardView::Node& node) const;
   ShardMap make_map() const;

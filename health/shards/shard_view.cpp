@@ -142,8 +142,13 @@ Error view_fault(std::string why) {
 Result<ShardView> view_of(std::vector<NodesLine> lines) {
   ShardView view;
   std::size_t owners = 0, reached = 0;
+  // The reply does not give the server's time, but the latest ping or pong is close to it.
+  std::int64_t now_ms = 0;
+  for (const NodesLine& line : lines) now_ms = std::max(now_ms, line.heard_ms);
   for (NodesLine& line : lines) {
     if (line.myself) view.teller = line.node.id;
+    if (line.node.failed)
+      view.failed_for[line.node.id] = milliseconds(line.heard_ms > 0 ? now_ms - line.heard_ms : 0);
     if (!line.node.slots.empty()) ++owners;
     if (!line.node.slots.empty() && !line.node.suspected && !line.node.failed) ++reached;
     view.nodes.push_back(std::move(line.node));
@@ -186,8 +191,10 @@ std::optional<NodesLine> read_nodes_line(std::string_view text) {
     if (flag == "handshake") line.joining = true;
   }
   const std::string_view primary = take_until(text, ' ');
-  take_until(text, ' ');
-  take_until(text, ' ');
+  std::int64_t ping_ms = 0, pong_ms = 0;
+  read_number(take_until(text, ' '), ping_ms);
+  read_number(take_until(text, ' '), pong_ms);
+  line.heard_ms = std::max(ping_ms, pong_ms);
   const std::string_view epoch = take_until(text, ' ');
   if (take_until(text, ' ').empty()) return std::nullopt;
   if (!node.primary) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
+#include "conf/instant.h"
 #include "conf/result.h"
 #include "router/shard_map.h"
 
@@ -42,6 +44,9 @@ struct ShardView {
   std::string teller_zone;
   // True if the server that gave this view cannot reach a majority of the primaries.
   bool isolated = false;
+  // How long each failed node has been silent, by id. The time starts anew when the server that
+  // gave this view restarts.
+  std::map<std::string, Duration> failed_for;
 
   // Returns the node with this id, or null.
   const Node* find(std::string_view id) const;
@@ -52,6 +57,8 @@ struct NodesLine {
   ShardView::Node node;  // The fields `endpoint` and `zone` are not filled in.
   std::string_view host_name, port;
   bool myself = false, joining = false;
+  // The Unix time of the node's last pong, or of the first ping that it has not answered.
+  std::int64_t heard_ms = 0;
   bool imports = false;  // This primary is importing a slot.
   std::vector<std::string_view>
       migrates_to;  // The ids of the nodes to which this primary is migrating slots.

@@ -129,12 +129,14 @@ std::optional<Step> refuse_machine_setting(const Command& command) {
 void name_missed_servers(const Command& command, const std::vector<Call*>& calls) {
   MissedServers absent(command.row, command.args);
   for (const auto& [id, server] : command.context.shards.servers().all()) {
-    if (server.shard != nullptr && !server.online && !server.has_slots) {
+    if (server.shard != nullptr && !server.online && !server.has_slots && !server.gone) {
       absent.add_absent(server.endpoint);
     }
   }
   if (const auto& map = command.worker.backend().topology().shards) {
-    for (const ShardServer& server : map->replaced) absent.add_absent(server.endpoint);
+    for (const ShardServer& server : map->replaced) {
+      if (!server.gone) absent.add_absent(server.endpoint);
+    }
   }
   Then& then = calls.back()->then;
   then = [&context = command.context, calls, absent, go_on = std::move(then)](

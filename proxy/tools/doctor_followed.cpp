@@ -66,13 +66,21 @@ class FollowedExam {
     visit_all();
     const std::shared_ptr<const ShardMap> map = read_map();
     if (!map) return judge_all();
+    std::vector<std::string> gone;
+    const auto discover = [&](const ShardServer& each) {
+      each.gone ? gone.push_back(to_string(each.endpoint)) : add(each.endpoint, true);
+    };
+    bool has_replicas = true;
     for (const Shard& shard : map->shards) {
-      add(shard.primary.endpoint, true);
-      for (const ShardServer& each : shard.replicas) add(each.endpoint, true);
+      discover(shard.primary);
+      std::ranges::for_each(shard.replicas, discover);
+      has_replicas = has_replicas && (shard.slots.empty() ||
+                                      std::ranges::any_of(shard.replicas, &ShardServer::online));
     }
-    for (const ShardServer& each : map->replaced) add(each.endpoint, true);
+    std::ranges::for_each(map->replaced, discover);
     visit_all();
     Findings all = judge_all();
+    if (!gone.empty()) all.push_back(servers_gone(gone, "CLUSTER FORGET", has_replicas));
     all.push_back(report_placement(*map).finding);
     const auto is_unset = [](const ServerVisit& each) { return each.min_replicas == "0"; };
     if (std::ranges::any_of(visits_, is_unset)) {
@@ -86,14 +94,24 @@ class FollowedExam {
     for (const FollowedNode& each : settings_.follow->nodes) add(each.address, false);
     Findings of_sentinels;
     std::optional<SentinelReport> newest;
+    ListedReplicas replicas;
+    const Instant now = clock_now();
     for (const Endpoint& each : settings_.follow->sentinels) {
       const std::optional<SentinelReport> report = ask_sentinel(each, of_sentinels);
+      if (report) replicas.on_list(report->replicas, now);
       if (report && (!newest || report->config_epoch >= newest->config_epoch)) newest = report;
     }
     // Settings list the servers if the addresses that the Sentinels announce do not work here.
     if (newest && visits_.empty()) {
       add(newest->primary.address, false);
-      for (const SentinelReport::Server& each : newest->replicas) add(each.address, true);
+      const std::vector<ListedServer> present = replicas.select(newest->replicas, now);
+      for (const ListedServer& each : present) add(each.address, true);
+      std::vector<std::string> gone;
+      for (const ListedServer& each : newest->replicas) {
+        if (replicas.is_gone(each.address, now)) gone.push_back(to_string(each.address));
+      }
+      if (!gone.empty())
+        of_sentinels.push_back(servers_gone(gone, "SENTINEL RESET", !present.empty()));
     }
     visit_all();
     Findings all = judge_all();

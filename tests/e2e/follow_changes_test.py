@@ -58,6 +58,33 @@ def a_change_reaches_a_replica_that_sentinel_has_forgotten(stage: Stage) -> None
 
 
 @only_azimuth
+@harness.needs((7, 0))
+def a_replica_that_is_gone_delays_no_change_and_is_reported_when_it_returns(stage: Stage) -> None:
+    primary, living, gone = group(stage, 3, *"--user leaver on >secret ~* +@all".split())
+    gone.kill()
+    # The list exceeds a megabyte, as a real one of 1,500 dead addresses does.
+    sentinel = MockSentinel(stage, primary, *[gone] * 10_000, living)
+    sentinel.down_ms[gone.port] = 86_400_000
+    node = Follower(stage, sentinels=[sentinel])
+    wait_until(lambda: [each["ready"] for each in node.status().get("members", [])] == [True, True], 60, "two members")
+    sentinel.replicas = gone, living
+    assert node.session().cmd("ACL", "DELUSER", "leaver") == 1 and ask(living, "ACL", "USERS") == [b"default"]
+
+    def problems(at: Follower) -> list[str]:
+        return [each["subject"] for each in at.status().get("findings", [])
+                if (each["name"], each["level"]) == ("replica_users", "problem")]
+    gone.restart()
+    replicate(primary, gone)
+    sentinel.down_ms.clear()
+    # The second node stands for one that has restarted since the deletion.
+    nodes = node, Follower(stage, sentinels=[sentinel])
+    wait_until(lambda: all(problems(each) == [gone.endpoint] for each in nodes), 60, "the problem")
+    assert "\nazimuth_replicas_with_other_users 1\n" in node.get("/metrics")[1]
+    assert node.session().cmd("ACL", "DELUSER", "leaver") == 0
+    wait_until(lambda: not any(map(problems, nodes)), 60, "the end of the problem")
+
+
+@only_azimuth
 def a_change_names_a_replica_that_azimuth_does_not_know(stage: Stage) -> None:
     primary, replica = group(stage, 2, *"--user admin on >secret +@all -info".split())
     node = Follower(stage, [primary])

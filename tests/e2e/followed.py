@@ -121,17 +121,26 @@ class MockServer:
 
 
 class MockSentinel(MockServer):
-    """A Sentinel whose answers the test controls. If `garbage` is set, it replaces every reply."""
+    """A Sentinel whose answers the test controls. If `garbage` is set, it replaces every reply.
+
+    `down_ms` has the s-down-time of the replicas that count as down, by port.
+    """
 
     def __init__(self, stage, primary, *replicas, garbage=None):
         self.primary, self.replicas, self.garbage = primary, replicas, garbage
         self.flags, self.run_id = "master", ""
+        self.down_ms = {}
         super().__init__(stage)
+
+    def describe(self, replica):
+        down = self.down_ms.get(replica.port)
+        state = ["flags", "slave"] if down is None else ["flags", "s_down,slave", "s-down-time", down]
+        return encode(["ip", replica.host, "port", replica.port, "runid", replica.port, *state])
 
     def serve(self, sock):
         for request in self.requests(sock):
             where = self.primary
-            replicas = [encode(["ip", each.host, "port", each.port]) for each in self.replicas]
+            replicas = [self.describe(each) for each in self.replicas if request[1] == b"replicas"]
             sock.sendall(self.garbage or {
                 b"master": encode(["ip", where.host, "port", where.port, "flags", self.flags, "runid", self.run_id]),
                 b"get-master-addr-by-name": encode([where.host, where.port]),

@@ -236,6 +236,20 @@ def a_followed_replica_that_returns_with_older_users_is_not_read(stage: Any) -> 
 
 
 @only_azimuth
+@harness.needs((7, 0))
+def over_shards_a_replica_that_has_missed_a_deletion_is_a_problem(stage: Any) -> None:
+    cluster = RedisCluster.of(stage, shards=1, replicas=1)
+    shard = cluster.shards[0]
+    for each in cluster.nodes:
+        each.do("ACL", "SETUSER", "leaver", "on", ">secret")
+    shard.primary.do("ACL", "DELUSER", "leaver")
+    site = Sharded(stage, cluster)
+    found = wait_until(lambda: [each for each in site.status().get("findings", []) if each["name"] == "replica_users"],
+                       60, "the finding")
+    expect([(each["level"], each["subject"]) for each in found], [("problem", shard.replicas[0].endpoint)])
+
+
+@only_azimuth
 def a_replica_that_does_not_show_its_users_is_logged(stage: Any) -> None:
     servers = primary, near = group(stage, 2)
     expect(ask(near, "ACL", "SETUSER", "default", "-acl"), "OK")

@@ -123,7 +123,7 @@ struct Site {
         words_of({"10.0.0.1", names}), list_of(sentinel.replicas), list_of(sentinel.peers),
         tell_ids ? words_of({text(sentinel.id)}).substr(4) : "-ERR unknown\r\n"};
     replies.resize(sentinel_questions("name", true).size());
-    follower.sentinels().on_replies(at_port(port), to_string(at_port(port)), replies);
+    follower.sentinels().on_replies(at_port(port), to_string(at_port(port)), replies, now);
   }
   // Polls every known server and Sentinel in a random order, advances the clock by `after`, and
   // polls them all again. Calls `judge` after each single answer.

@@ -132,7 +132,7 @@ struct ModelGroup {
         bulk_array({"10.0.0.1", port(sentinel.names)}),
         sentinel.names == kForeign ? "*0\r\n" : "*2\r\n" + replica(1) + replica(2), "*0\r\n",
         "-NOPERM\r\n"};
-    follower.sentinels().on_replies(sentinel_at(at), to_string(sentinel_at(at)), replies);
+    follower.sentinels().on_replies(sentinel_at(at), to_string(sentinel_at(at)), replies, now);
   }
 
   int primary() const {

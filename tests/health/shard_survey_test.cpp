@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "health/following/listed_replicas.h"
 #include "session/reply_writer.h"
 #include "tests/catch.h"
 
@@ -107,6 +108,30 @@ TEST_CASE("shards: the map") {
     site.run(40);
     CHECK(site.survey.topology().shards == map);
   }
+}
+
+TEST_CASE("shards: a replica that has been failed for long is gone") {
+  // Server 6 has just answered a ping, at the Unix time 10,000,000 ms.
+  const auto with_ping_sent_at = [](std::int64_t ms) {
+    return nodes_line(1, "0-99") + kOtherShards + "n4 10.0.0.1:4@9 slave,fail n1 " +
+           std::to_string(ms) + " 1 1 disconnected\n" +
+           "n6 10.0.0.1:6@9 slave n2 0 10000000 1 connected\n";
+  };
+  const bool listed = GENERATE(false, true);
+  Surveyed site(listed ? std::vector<std::uint16_t>{1, 4} : std::vector<std::uint16_t>{1});
+  site.odd[4] = "";
+  site.common = with_ping_sent_at(10'000'000 - kServerGoneAfter.ms + 5000);
+  site.run(2);
+  CHECK(!site.first().replicas.at(0).gone);
+  site.common = with_ping_sent_at(10'000'000);  // as after a restart of the other servers
+  site.run(5);
+  CHECK(site.first().replicas.at(0).gone == !listed);
+
+  site.odd.clear();
+  site.common = kBeforeFailover;
+  site.run(3);
+  CHECK(!site.first().replicas.at(0).gone);
+  CHECK(site.survey.replica_pairs().at(0).returned == !listed);
 }
 
 TEST_CASE("shards: an old view does not turn a failover back") {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
+#include "health/operations/followed_findings.h"
 #include "health/operations/setup_findings.h"
 #include "proxy/control/admin/figures.h"
 #include "proxy/control/admin/status.h"
@@ -431,6 +432,13 @@ void append_history_facts(Text& text, const NodeReport& node) {
               std::ranges::count(node.findings, "started_empty", &Finding::name) != 0);
 }
 
+void append_followed_users(Text& text, const NodeReport& node) {
+  text.single("azimuth_replicas_with_other_users",
+              "Replicas that have missed a change of users, and could become a primary. Only in "
+              "the follow and Redis Cluster modes.",
+              count_replicas_with_other_users(node.findings));
+}
+
 void append_certificates(Text& text, const NodeReport& node) {
   const auto of_links = node.cluster ? node.cluster->certificate_ends_unix_s : std::nullopt;
   if (!of_links && node.certificates.empty()) return;
@@ -553,6 +561,7 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   append_usage(text, node);
   if (node.changes() != nullptr) append_history_facts(text, node);
   if (node.cluster || node.follow) append_member_facts(text, node);
+  if (node.follow || node.shards) append_followed_users(text, node);
   if (node.follow) append_sentinels(text, *node.follow);
   if (node.shards) append_shard_facts(text, *node.shards);
   if (node.cluster) append_group_facts(text, node);

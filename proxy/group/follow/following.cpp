@@ -15,6 +15,10 @@ namespace {
 constexpr Duration kScoutEvery = seconds(2);
 // An estimate of how long Sentinel's failover takes once down-after-milliseconds has passed.
 constexpr std::uint64_t kSentinelFailoverMs = 2000;
+// A Sentinel describes each former replica in about 700 bytes. So it may list over 20,000, and its
+// lists are read less than once a second from about 400 on.
+constexpr std::size_t kSentinelReplyBytesMax = 16 * kMiB;
+constexpr std::size_t kSentinelListBytesPerS = 256 * kKiB;
 
 std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& seat) {
   if (!panel.is_foreign(seat)) return seat.trouble;
@@ -93,6 +97,9 @@ void Following::set_settings(const Settings& settings) {
   server_access_.is_answer = lacks_command;
   sentinel_access_ = {follow.sentinel_username, follow.sentinel_password,
                       [this](const Endpoint& each) { return tls_.sentinel_target(each); }, timeout};
+  sentinel_access_.reply_bytes_max = kSentinelReplyBytesMax;
+  sentinel_access_.thorough_bytes_per_s = kSentinelListBytesPerS;
+  users_.set_settings(redis, server_access_);
   interval_ = milliseconds(follow.poll_interval_ms);
   hold_timeout_ms_ = settings.hold.timeout_ms;
   hold_suits_sentinels_ = settings.hold_suits_sentinels;
@@ -107,6 +114,7 @@ void Following::close() {
   scout_.reset();
   servers_.clear();
   sentinels_.clear();
+  users_.close();
   Followed::close();
 }
 
@@ -142,6 +150,7 @@ void Following::poll_all() {
     if (topology_->vacant() && sentinels_.empty()) each.look_elsewhere();
     opaque ? each.poll_thoroughly() : each.poll();
   }
+  users_.poll();
   decide_soon();
 }
 
@@ -198,6 +207,7 @@ PolledServer::Hooks Following::server_hooks() {
     observer_.on_poll(to_string(from.endpoint()),
                       {info.reply, round.thorough, now() - round.took, now()});
     if (round.thorough) note_usage(from.endpoint(), round.replies.front());
+    roster_is_stale_ = roster_is_stale_ || round.thorough;  // only such a poll shows a divergence
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
@@ -215,7 +225,7 @@ PolledServer::Hooks Following::sentinel_hooks() {
   };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
     follower_.sentinels().on_replies(from.endpoint(), address_text(from.address(), false),
-                                     round.replies);
+                                     round.replies, now());
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
@@ -232,21 +242,25 @@ void Following::decide() {
   Topology topology = follower_.topology();
   lease_.quorum.set(topology.epoch, follower_.quorum_replicas(), {});
   lease_.safe.set(follower_.safe());
+  const bool has_changed = topology != *topology_;
+  roster_is_stale_ = roster_is_stale_ || has_changed;
   keep_history();
   log_troubles();
-  if (topology == *topology_) return;
+  if (!has_changed) return;
   log_follow_change(*topology_, topology);
   publish(std::move(topology));
 }
 
 void Following::keep_history() {
-  history::PrimaryObserver::Roster roster;
-  for (const FollowedServer& each : follower_.servers()) {
-    const std::string address = to_string(each.address);
-    roster.servers.push_back({address, address, each.divergence.found()});
-    if (&each == follower_.primary()) roster.primary = address;
+  if (std::exchange(roster_is_stale_, false)) {
+    history::PrimaryObserver::Roster roster;
+    for (const FollowedServer& each : follower_.servers()) {
+      const std::string address = to_string(each.address);
+      roster.servers.push_back({address, address, each.divergence.found()});
+      if (&each == follower_.primary()) roster.primary = address;
+    }
+    observer_.set_roster(roster, now());
   }
-  observer_.set_roster(roster, now());
   observer_.decide(now(), SeenHistory::unix_ms(), history_.records());
   history_.log_ended();
 }
@@ -301,6 +315,7 @@ void Following::describe(NodeReport& node) const {
     status.lag_bytes = written - std::min(written, status.position.offset);
   }
   if (const auto doubt = doubt_about_primary(follower_)) node.findings.push_back(*doubt);
+  users_.describe(node.findings);
   FollowReport& report = node.follow.emplace();
   report.name = name_;
   report.replid = topology.lineage.replid();

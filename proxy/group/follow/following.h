@@ -14,6 +14,7 @@
 #include "health/history/primary_observer.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/follow/followed.h"
+#include "proxy/group/follow/users_watch.h"
 #include "proxy/group/redis/polled_server.h"
 
 namespace azimuth {
@@ -55,6 +56,7 @@ class Following final : public Followed {
   const std::string name_;  // the master name in the Sentinels' configuration
   Follower follower_;
   history::PrimaryObserver observer_;
+  bool roster_is_stale_ = true;  // the observer may lack a change of the servers
   std::set<std::pair<std::string, std::string>> troubles_;  // logged problems: (address, reason)
   std::uint32_t hold_timeout_ms_ = 0;
   bool hold_suits_sentinels_ = false;
@@ -62,6 +64,7 @@ class Following final : public Followed {
 
   PolledServer::Access server_access_, sentinel_access_;
   Polls servers_, sentinels_;
+  UsersWatch users_{loop_, [this] { return follower_.replica_pairs(); }};
   // If only one server address is known, this extra connection (the "scout") redials that address
   // regularly. A fresh connection reveals a new primary behind a load balancer.
   std::optional<PolledServer> scout_;

@@ -67,6 +67,7 @@ void ShardWatch::set_settings(const Settings& settings) {
   access_ = {redis.username, redis.password,
              [this](const Endpoint& each) { return tls_.target(each); },
              milliseconds(redis.connect_timeout_ms), kShardReplyBytesMax};
+  users_.set_settings(redis, access_);
 }
 
 void ShardWatch::start(const TlsContexts& tls) {
@@ -77,6 +78,7 @@ void ShardWatch::start(const TlsContexts& tls) {
 void ShardWatch::close() {
   polls_.clear();
   near_.close();
+  users_.close();
   Followed::close();
 }
 
@@ -124,6 +126,7 @@ void ShardWatch::describe(NodeReport& node) const {
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
   for (const std::string& server : survey_.diverged())
     node.findings.push_back(replica_diverged(server));
+  users_.describe(node.findings);
 }
 
 // Another primary soon replaces a lost home server, or else all nodes have lost it alike.
@@ -147,6 +150,7 @@ void ShardWatch::on_timer() {
     round || !each.idle() ? each.poll() : each.resolve();
   }
   near_.poll();
+  users_.poll();
   if (!round) return;
   round_at_ = now();
   read_counts();

@@ -12,6 +12,7 @@
 #include "proxy/base/shard_counts.h"
 #include "proxy/group/follow/followed.h"
 #include "proxy/group/follow/near_watch.h"
+#include "proxy/group/follow/users_watch.h"
 #include "proxy/group/redis/polled_server.h"
 
 namespace azimuth {
@@ -50,6 +51,7 @@ class ShardWatch final : public Followed {
   PolledServer::Access access_;
   std::list<PolledServer> polls_;
   NearWatch near_{loop_, access_, [this] { decide_soon(); }};
+  UsersWatch users_{loop_, [this] { return survey_.replica_pairs(); }};
   Instant round_at_;
   std::atomic<bool> doubted_{false};
 };

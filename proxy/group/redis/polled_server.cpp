@@ -1,5 +1,6 @@
 #include "proxy/group/redis/polled_server.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "conf/text.h"
@@ -13,6 +14,7 @@ namespace {
 constexpr std::size_t kPolledErrorBytesMax = 200;
 constexpr const char* kNotLikeRedis = "it does not answer as Redis does";
 constexpr Duration kThoroughEvery = seconds(1);
+constexpr Duration kThoroughEveryMax = seconds(10);
 constexpr Duration kRedialEvery = milliseconds(250);
 // A connection is replaced after it has been silent for this many timeouts.
 constexpr std::int64_t kTimeoutsMax = 3;
@@ -129,6 +131,14 @@ void PolledServer::ask() {
   enter(Phase::kAsking);
 }
 
+Duration PolledServer::thorough_interval() const {
+  if (access_.thorough_bytes_per_s == 0) return kThoroughEvery;
+  std::size_t bytes = 0;
+  for (const std::string& each : round_.replies) bytes += each.size();
+  const auto ms = static_cast<std::int64_t>(1000 * bytes / access_.thorough_bytes_per_s);
+  return std::clamp(milliseconds(ms), kThoroughEvery, kThoroughEveryMax);
+}
+
 // Each login command waits for its reply, since some servers do not answer a failed AUTH in a
 // pipeline.
 void PolledServer::on_reply(std::string reply) {
@@ -149,7 +159,7 @@ void PolledServer::on_reply(std::string reply) {
   if (phase_ == Phase::kLoginAgain) return ask();
   round_.replies.push_back(std::move(reply));
   if (round_.replies.size() < asked_) return;
-  if (round_.thorough) thorough_at_ = now() + kThoroughEvery;
+  if (round_.thorough) thorough_at_ = now() + thorough_interval();
   round_.took = now() - phase_since_;
   has_answered_ = true;
   backoff_.reset();

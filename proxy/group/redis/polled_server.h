@@ -37,6 +37,9 @@ class PolledServer {
     // Optional. Returns true if `error` should count as a normal reply. Any other error in reply to
     // a round's first request is reported through on_trouble.
     bool (*is_answer)(std::string_view error) = nullptr;
+    // Optional. A thorough round whose replies exceed this size delays the next one in proportion,
+    // up to ten seconds.
+    std::size_t thorough_bytes_per_s = 0;
   };
   struct Round {
     std::vector<std::string> replies;
@@ -102,6 +105,7 @@ class PolledServer {
   void log_in(Phase phase);
   void ask();
   void on_reply(std::string reply);
+  Duration thorough_interval() const;
   void on_lost(std::string_view why, int error);
   void fail(Contact contact, const std::string& why, bool like_tls_port = false);
 
