@@ -107,10 +107,6 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     target_link_options(azimuth_flags INTERFACE -static-libasan -static-libubsan -no-pie)
   endif()
 endif()
-# A system's own libstdc++ is often older than the compiler's, so the binary and its package must not depend on it.
-if(NOT AZIMUTH_SANITIZE AND NOT AZIMUTH_FUZZ)
-  target_link_options(azimuth_flags INTERFACE -static-libstdc++ -static-libgcc)
-endif()
 if(AZIMUTH_DEV)
   target_compile_options(azimuth_flags INTERFACE -Werror)
   target_compile_definitions(azimuth_flags INTERFACE _GLIBCXX_ASSERTIONS)  # ASan cannot see the use of an empty optional
@@ -224,6 +220,10 @@ set_source_files_properties(proxy/live/assets.cpp PROPERTIES OBJECT_DEPENDS "${w
 add_executable(azimuth proxy/main.cpp)
 target_link_libraries(azimuth PRIVATE azimuth_proxy)
 set_target_properties(azimuth PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
+# A system's own libstdc++ is often older than the compiler's, so the binary and its package must not depend on it.
+if(NOT AZIMUTH_SANITIZE AND NOT AZIMUTH_FUZZ)
+  target_link_options(azimuth PRIVATE -static-libstdc++ -static-libgcc)
+endif()
 add_executable(azimuth::azimuth ALIAS azimuth)
 
 include(GNUInstallDirs)

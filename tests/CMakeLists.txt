@@ -141,6 +141,7 @@ if(build MATCHES "release|dev")
   azimuth_by_folder(sim ${sim_sources})
   set_source_files_properties(${sim_sources} PROPERTIES UNITY_GROUP tests/sim)
   target_link_libraries(sim PRIVATE azimuth_proxy)
+  target_compile_definitions(sim PRIVATE _GLIBCXX_THREAD_IMPL)  # sim/os/thread.cpp wraps std::thread's private state
   # The product's calls of F go to the simulator's __wrap_F, or to its own F (sim/stand_ins.cpp).
   target_link_options(sim PRIVATE LINKER:--allow-multiple-definition)
   set(wrappers sim/os/system_calls.cpp sim/os/file_calls.cpp sim/os/thread.cpp sim/simulation.cpp sim/stand_ins.cpp

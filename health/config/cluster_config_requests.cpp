@@ -2,6 +2,7 @@
 // a verdict, while the leader works on the change as a Job. A change has two steps: kPrepare before
 // the client's command runs at the primary's Redis, and kCommit afterwards. The commit puts the
 // result into the record, the cluster's replicated list of users, settings and scripts.
+#include <ranges>
 #include <utility>
 
 #include "conf/letters.h"
@@ -71,8 +72,7 @@ std::optional<Verdict> ClusterConfig::verdict_here(const Request& request) const
 }
 
 void ClusterConfig::advance_requests(Instant now) {
-  std::vector<std::uint64_t> ids;
-  for (const auto& each : pending_) ids.push_back(each.first);
+  const auto ids = pending_ | std::views::keys | std::ranges::to<std::vector>();
   for (const std::uint64_t id : ids) {
     Pending& each = pending_.at(id);
     std::optional<Verdict> verdict = verdict_here(each.request);

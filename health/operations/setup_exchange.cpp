@@ -94,6 +94,7 @@ std::vector<std::string> SetupExchange::own_parts() const {
   if (bytes.size() > kSetupBytesMax) return {};
   const std::size_t count = (bytes.size() + kSetupPartBytes - 1) / kSetupPartBytes;
   std::vector<std::string> parts;
+  parts.reserve(count);
   for (std::size_t i = 0; i < count; ++i) {
     parts.push_back(to_wire(SetupMessage{boot_, version_, i, count,
                                          bytes.substr(i * kSetupPartBytes, kSetupPartBytes)}));

@@ -65,7 +65,7 @@ std::string places_of(const NodesByText& nodes) {
 std::string if_meant(const NodesByText& nodes_by_word) {
   return ". If it is meant, add to cluster.meant_differences " +
          joined(nodes_by_word, ", and ", [](const auto& each) {
-           return quoted(each.first) + " at " + some_of(each.second);
+           return azimuth::quoted(each.first) + " at " + some_of(each.second);
          });
 }
 
@@ -389,17 +389,18 @@ void find_unknown_words(const NodeSetups& setups, const ClusterValues& values, F
       const bool is_known = std::ranges::count(words, word) != 0 || marks_port(word) ||
                             (word != kDurabilityKey && values.contains(word));
       if (is_known || node.role == SetupRole::kRemoved) continue;
-      nodes[quoted(word)].push_back(id);
+      nodes[azimuth::quoted(word)].push_back(id);
       if (guess.empty())
         guess = nearest(word, std::vector<std::string_view>(words.begin(), words.end()));
     }
   }
   if (nodes.empty()) return;
-  all.push_back(warning_of(
-      "meant_unknown", "cluster.meant_differences",
-      "cluster.meant_differences has a word that marks nothing: " + places_of(nodes),
-      "write the word that the finding names" +
-          (guess.empty() ? "" : ", such as " + quoted(guess)) + ", or remove it, and reload"));
+  all.push_back(
+      warning_of("meant_unknown", "cluster.meant_differences",
+                 "cluster.meant_differences has a word that marks nothing: " + places_of(nodes),
+                 "write the word that the finding names" +
+                     (guess.empty() ? "" : ", such as " + azimuth::quoted(guess)) +
+                     ", or remove it, and reload"));
 }
 
 }  // namespace

@@ -28,8 +28,10 @@
 #include "conf/result.h"
 #include "proxy/base/event_loop.h"
 
+// NOLINTBEGIN(readability-identifier-naming): liburing's names
 struct io_uring;
 struct io_uring_sqe;
+// NOLINTEND(readability-identifier-naming)
 
 namespace azimuth {
 

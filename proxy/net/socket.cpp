@@ -34,7 +34,7 @@ std::optional<SocketAddress> unix_address(const std::string& path) {
 // would make every bind() fail.
 void remove_stale_socket(const SocketAddress& address) {
   const auto* un = reinterpret_cast<const sockaddr_un*>(&address.storage);
-  struct stat info {};
+  struct stat info{};
   if (::stat(un->sun_path, &info) != 0 || !S_ISSOCK(info.st_mode)) return;
   const int probe = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (probe < 0) return;
@@ -51,7 +51,7 @@ SocketAddress address_by(int (*call)(int, sockaddr*, socklen_t*), int fd) {
   return address;
 }
 
-bool is_loopback(const SocketAddress& address) {
+bool is_on_loopback(const SocketAddress& address) {
   if (address.family() == AF_INET) {
     const auto* v4 = reinterpret_cast<const sockaddr_in*>(&address.storage);
     return ntohl(v4->sin_addr.s_addr) >> 24 == 127;
@@ -66,7 +66,7 @@ bool is_loopback(const SocketAddress& address) {
 // algorithm from the listener.
 void disable_pacing_on_loopback(int fd, const SocketAddress& address) {
   constexpr std::string_view kReno = "reno";
-  if (!is_loopback(address)) return;
+  if (!is_on_loopback(address)) return;
   ::setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, kReno.data(), kReno.size());
 }
 
@@ -182,7 +182,7 @@ bool is_local_address(const SocketAddress& address) {
 }
 
 bool is_remote(const SocketAddress& address) {
-  return (address.family() == AF_INET || address.family() == AF_INET6) && !is_loopback(address);
+  return (address.family() == AF_INET || address.family() == AF_INET6) && !is_on_loopback(address);
 }
 
 std::string local_text(int fd) { return address_text(local_address(fd), true); }
@@ -298,7 +298,7 @@ void bound_unsent_bytes(int fd) {
 
 void bound_unread_bytes(int fd, const SocketAddress& peer) {
   const int bytes = 96 * 1024;  // the kernel doubles this, giving room for three segments
-  if (is_loopback(peer)) ::setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof(bytes));
+  if (is_on_loopback(peer)) ::setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof(bytes));
 }
 
 void tune(int fd, unsigned keepalive_s) {

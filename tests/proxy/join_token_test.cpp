@@ -157,7 +157,7 @@ TEST_CASE("a new member listens on the addresses that correspond to the copied o
   CHECK(to_string(next.settings.peer->address) == "10.0.0.2:7400");
   CHECK(to_string(next.settings.admin->address) == "10.0.0.2:9400");
   CHECK(next.remarks.empty());
-  CHECK_THROWS_AS(joined_to(inviter(port("0.0.0.0:26380")), 60'000), Mistake);
+  CHECK_THROWS_AS(joined_to(inviter(port("0.0.0.0:26380")), 60'000), setup::Mistake);
 }
 
 TEST_CASE("without --base-port, only the ports that follow from a base port move") {

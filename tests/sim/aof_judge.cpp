@@ -86,8 +86,8 @@ std::optional<AofJudge::Found> AofJudge::read(std::size_t machine,
       loser.split.fork, shared);
   if (!tail || tail->by_offsets) return std::nullopt;
   const std::string_view commands = tail->commands;
-  const Found found{writes_among(commands.substr(0, tail->doubtful)),
-                    writes_among(commands.substr(tail->doubtful))};
+  Found found{writes_among(commands.substr(0, tail->doubtful)),
+              writes_among(commands.substr(tail->doubtful))};
   world_.say(machine, "finds in its AOF " + std::to_string(found.sure.size()) + " writes, and " +
                           std::to_string(found.doubtful.size()) + " in doubt");
   readings_.push_back({machine, world_.node(machine).state()->founding, loser.successor.epoch,

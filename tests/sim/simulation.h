@@ -82,7 +82,7 @@ class Simulation {
     scheduler.run_until(scheduler.now() + how_long, [this] { return !going(); });
   }
   template <class Condition>
-  bool wait_for(Time how_long, Condition condition, Time step = ms(20)) {
+  bool wait_for(Time how_long, const Condition& condition, Time step = ms(20)) {
     const Time end = scheduler.now() + how_long;
     while (going() && scheduler.now() < end) {
       if (condition()) return true;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <ranges>
 #include <string>
 
 #include "tests/sim/habit_scenarios.h"
@@ -140,8 +141,8 @@ void waiters_in_front(FrontWorld& world) {
   world.tcp.whole_bytes = 512;
   world.start_proxy(1);
   world.pass(seconds_of(1));
-  std::vector<std::size_t> primaries;
-  for (const ReplicaSet& shard : world.shards) primaries.push_back(shard.primary());
+  const auto primaries =
+      world.shards | std::views::transform(&ReplicaSet::primary) | std::ranges::to<std::vector>();
   const auto delay_replicas = [&](Time how_long) {
     for (ReplicaSet& shard : world.shards) {
       for (const std::size_t each : shard.machines())

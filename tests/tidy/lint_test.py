@@ -26,13 +26,14 @@ MODULES = REPOSITORY / "build/linters"
 CLANG_FORMAT, CLANG_TIDY = "clang-format-22", "clang-tidy-22"
 
 FLAGS = ["-std=c++23", "-w", "-ferror-limit=0", f"-I{REPOSITORY}", '-DAZIMUTH_VERSION="0"', '-DAZIMUTH_SOURCE_DIR="."',
-         "-DAZIMUTH_DEFECTS", "-DAZIMUTH_INVARIANTS"]
+         "-DAZIMUTH_DEFECTS", "-DAZIMUTH_INVARIANTS", "-D_GLIBCXX_THREAD_IMPL"]
 # clang looks for the standard library only in /usr, where it may be older than that of the g++ on the PATH.
 FLAGS.append(f"--gcc-install-dir={Path(subprocess.getoutput('g++ -print-libgcc-file-name')).parent}")
 if Path("/usr/include/llhttp.h").exists():
     FLAGS.append("-DAZIMUTH_LLHTTP")
 # The static analyzer's default of 225,000 nodes costs seconds for each function that handles strings.
-ANALYZER_BUDGET = ["-Xclang", "-analyzer-config", "-Xclang", "max-nodes=4000"]
+# They go to our own code: inside libstdc++, the analyzer takes every std::function that allocates for a leak.
+ANALYZER_BUDGET = ["-Xclang", "-analyzer-config", "-Xclang", "max-nodes=4000,c++-stdlib-inlining=false"]
 ENTRY_POINT = re.compile(r"\bint (main|LLVMFuzzerTestOneInput)\([^;{]*\{")
 
 
