@@ -255,7 +255,7 @@ def clients_keep_both_ip_versions(stage: Stage) -> None:
         for host in (a.address, "fd00::1"):
             assert a.ask("SET", "k", 1, host=host, password="s3cret") == "OK", host
             assert a.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop", host=host, port=26379) == [
-                a.address.encode(), b"6380"], host
+                host.encode(), b"6380"], host
 
 
 @only_azimuth
