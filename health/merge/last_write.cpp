@@ -14,17 +14,17 @@ namespace {
 // A command that arrives in pieces counts as a write beyond this size, so that it is not copied.
 constexpr std::size_t kPartialCommandBytesMax = 4 * kKiB;
 
-bool is_message(const Words& words) {
-  return equal_ignoring_case(words[0], "publish") || equal_ignoring_case(words[0], "spublish");
-}
-
 bool leaves_data_alone(const Words& words) {
   const auto is = [&](std::string_view name) { return equal_ignoring_case(words[0], name); };
   return is("ping") || is("replconf") || is_message(words) || is_bookkeeping(words);
 }
 
-// `bytes` are the beginning of a command, and `words` those that are complete. Returns how many
-// bytes are still to come if it publishes a message of known length, and otherwise 0.
+}  // namespace
+
+bool is_message(const Words& words) {
+  return equal_ignoring_case(words[0], "publish") || equal_ignoring_case(words[0], "spublish");
+}
+
 std::size_t rest_of_message(std::string_view bytes, const Words& words) {
   if (words.size() != 2 || !is_message(words)) return 0;
   bytes.remove_prefix(static_cast<std::size_t>(words[1].data() - bytes.data()) + words[1].size() +
@@ -34,8 +34,6 @@ std::size_t rest_of_message(std::string_view bytes, const Words& words) {
   if (head == std::string_view::npos || !read_number(bytes.substr(1, head - 1), length)) return 0;
   return head + 2 + length + 2 - bytes.size();
 }
-
-}  // namespace
 
 void LastWrite::on_stream(Position at, std::string_view bytes) {
   std::string joined = std::exchange(partial_, {});

@@ -5,10 +5,9 @@
 #include <utility>
 
 #include "conf/letters.h"
-#include "conf/limits.h"
 #include "health/base/lookup.h"
+#include "health/merge/last_write.h"
 #include "session/info_fields.h"
-#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -18,7 +17,8 @@ namespace {
 // writes, and would slow other writes.
 constexpr std::size_t kHurriedUncopiedMax = 2;
 constexpr std::size_t kCheckpointsKeptMax = 256;
-constexpr std::size_t kQuietBytesMax = 4 * kKiB;
+// An unfinished command counts as a write beyond this size, so that it is not copied.
+constexpr std::size_t kUnfinishedBytesMax = 4 * kKiB;
 constexpr Duration kCheckpointPause = milliseconds(20);
 constexpr unsigned kCheckpointLossesMax = 25;
 
@@ -33,6 +33,21 @@ constexpr const char* kSetDespiteFullMemory =
 bool refuses_all_for_now(std::string_view error) {
   return std::ranges::any_of(std::array{"NOREPLICAS", "READONLY", "BUSY", "LOADING"},
                              [&](const char* code) { return error.find(code) != error.npos; });
+}
+
+bool changes_no_data(const merge::Words& words) {
+  const auto is = [&](std::string_view name) { return equal_ignoring_case(words[0], name); };
+  return merge::is_message(words) ||
+         std::ranges::any_of(std::array{"ping", "select", "multi", "exec", "replconf"}, is);
+}
+
+// Whether another command may begin inside `bytes`. Each begins a line with `*` and a digit.
+bool may_hide_command(std::string_view bytes) {
+  for (std::size_t at = 0; (at = bytes.find("\n*", at)) != std::string_view::npos;) {
+    at += 2;
+    if (at < bytes.size() && bytes[at] >= '0' && bytes[at] <= '9') return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -55,32 +70,36 @@ CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
   return needs;
 }
 
-QuietStream::QuietStream(std::uint64_t offset, const std::vector<std::string>& own, int database)
-    : end_(offset),
-      own_(lower_case(own_request(std::vector<std::string_view>(own.begin(), own.end())))),
-      select_(lower_case(own_request({"select", std::to_string(database)}))) {}
+QuietStream::QuietStream(std::uint64_t offset, const std::vector<std::string>& own)
+    : end_(offset), own_(merge::encode(own)) {}
 
 bool QuietStream::feed(std::uint64_t offset, std::string_view bytes) {
   const std::uint64_t fresh = offset - std::min(offset, end_ + partial_.size());
-  if (fresh > std::min(bytes.size(), kQuietBytesMax)) return false;
-  partial_ += lower_case(bytes.substr(bytes.size() - fresh));
-  const std::array<std::string_view, 7> harmless = {
-      own_,
-      select_,
-      "*2\r\n$6\r\nselect\r\n$1\r\n0\r\n",
-      "*1\r\n$4\r\nping\r\n",
-      "*1\r\n$5\r\nmulti\r\n",
-      "*1\r\n$4\r\nexec\r\n",
-      "*3\r\n$8\r\nreplconf\r\n$6\r\ngetack\r\n$1\r\n*\r\n"};
-  while (true) {
-    const auto* const next = std::ranges::find_if(harmless, [&](std::string_view command) {
-      return partial_.starts_with(command) || command.starts_with(partial_);
-    });
-    if (next == harmless.end()) return false;
-    if (partial_.size() < next->size()) return true;
-    partial_.erase(0, next->size());
-    end_ += next->size();
+  if (fresh > bytes.size()) return false;
+  bytes.remove_prefix(bytes.size() - fresh);
+  std::string joined = std::exchange(partial_, {});
+  if (!joined.empty()) bytes = joined.append(bytes);
+  merge::Words words;
+  while (const std::size_t size = merge::parse_command(bytes, words)) {
+    if (size == merge::kMalformed) return false;
+    const std::string_view command = bytes.substr(0, size);
+    if (equal_ignoring_case(command, own_)) {
+      is_aligned_ = true;
+    } else if (!changes_no_data(words) || (!is_aligned_ && may_hide_command(command))) {
+      return false;
+    }
+    end_ += size;
+    bytes.remove_prefix(size);
   }
+  if (!is_aligned_) {
+    if (may_hide_command(bytes)) return false;
+  } else if (const std::size_t rest = merge::rest_of_message(bytes, words); rest != 0) {
+    end_ += bytes.size() + rest;
+    return true;
+  }
+  if (bytes.size() > kUnfinishedBytesMax) return false;
+  partial_ = bytes;
+  return true;
 }
 
 void Checkpoints::set_needs(const CheckpointNeeds& needs) {
@@ -96,8 +115,9 @@ void Checkpoints::on_stream(std::uint64_t offset, std::string_view bytes) {
   seen_ = std::max(seen_, offset);
   if (!quiet_) return;
   const bool is_quiet = quiet_->feed(offset, bytes);
-  (sent_ ? *sent_ : written_.back()).covers = quiet_->end();
-  if (!is_quiet) quiet_.reset();
+  Written& newest = sent_ ? *sent_ : written_.back();
+  newest.covers = quiet_->end();
+  if (!is_quiet || newest.covers - newest.offset > kQuietBytesMax) quiet_.reset();
 }
 
 void Checkpoints::on_awaited(Instant now) {
@@ -145,7 +165,7 @@ Checkpoints::Commands Checkpoints::commands_of_step(Instant now) {
   std::vector<std::string> write =
       step_ == Step::kLibrary ? load_checkpoint_library(text) : set_checkpoint_key(text);
   sent_ = Written{seen_, seen_};
-  quiet_.emplace(seen_, write, selected_);
+  quiet_.emplace(seen_, write);
   next_at_ = now + kEvery;
   if (step_ == Step::kScript) write = {"EVAL", kSetDespiteFullMemory, "1", kCheckpointKey, text};
   // The first ROLE is answered even if the write is not, which reveals a pause (kPausedAfter).

@@ -4,7 +4,8 @@
 //
 // Invariants: a checkpoint is written only to the Redis process that was promoted, and only names
 // an offset that this process has reached. One checkpoint is in flight at a time. Nothing is
-// written while the stream has only pings and checkpoints. Pure.
+// written while the stream has only pings, published messages and checkpoints, up to
+// Checkpoints::kQuietBytesMax of them. Pure.
 #pragma once
 
 #include <bitset>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "conf/limits.h"
 #include "health/gossip/node_record.h"
 #include "health/redis/redis_state.h"
 #include "session/checkpoint.h"
@@ -42,19 +44,22 @@ CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
 // Until then the data is unchanged, so no new checkpoint is needed.
 class QuietStream {
  public:
-  // `own` is the command that stores the checkpoint. It runs in `database` or in database 0.
-  QuietStream(std::uint64_t offset, const std::vector<std::string>& own, int database);
+  // `own` is the command that stores the checkpoint. `offset` may lie inside a command.
+  QuietStream(std::uint64_t offset, const std::vector<std::string>& own);
 
   // Takes the stream's next `bytes`, which end at `offset`. Returns false if they may hold a
   // client's write, or if some bytes of the stream were missed.
   bool feed(std::uint64_t offset, std::string_view bytes);
-  // Returns the replication offset up to which the data is the same as at the checkpoint.
+  // Returns the replication offset up to which the data is the same as at the checkpoint. It can
+  // lie ahead of the stream, at the end of a published message that has begun.
   std::uint64_t end() const { return end_; }
 
  private:
   std::uint64_t end_;
-  std::string own_, select_;  // the checkpoint's command and its SELECT, as lower-case RESP
-  std::string partial_;       // the beginning of the command at `end_`
+  std::string own_;      // the checkpoint's command, as RESP
+  std::string partial_;  // the beginning of the command at `end_`
+  // The stream has shown `own_`. Until then, what looks like a command may be part of a value.
+  bool is_aligned_ = false;
 };
 
 class Checkpoints {
@@ -76,6 +81,9 @@ class Checkpoints {
 
   // The interval between checkpoints while clients write, but no write waits for a checkpoint.
   static constexpr Duration kEvery = milliseconds(100);
+  // After this much of the stream, a checkpoint is repeated although nobody has written.
+  // checkpoints.md has the reasons for the number.
+  static constexpr std::uint64_t kQuietBytesMax = 256 * kKiB;
   // A form of checkpoint that Redis has refused is tried again after this time.
   static constexpr Duration kRetryAfter = seconds(10);
   // Redis sends the replies to a batch together, unless CLIENT PAUSE WRITE blocks a write in it. So

@@ -212,6 +212,27 @@ def a_restored_checkpoint_misleads_no_election(stage: Stage) -> None:
 
 
 @only_azimuth
+def published_messages_cause_no_checkpoint(stage: Stage) -> None:
+    """A `quorum` reply waits for any checkpoint that its command needs, so each comparison is final."""
+    with Cluster(stage, members=2, redis=AOF) as cluster:
+        primary = wait_checkpoints(cluster)
+
+        def changes() -> int:
+            return int(primary.redis_info("rdb_changes_since_last_save"))
+
+        with quorum_client(primary) as client:
+            assert client.cmd("SET", "k", "v") == "OK"
+            before = changes()
+            like_a_write = "\r\n*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n"
+            replies = client.pipeline(("PUBLISH", "news", "." * 150_000), ("SELECT", 3), ("MULTI",),
+                                      ("publish", "news", like_a_write), ("PUBLISH", "news", ""), ("EXEC",),
+                                      ("EVAL", "return redis.call('publish', 'news', 'x')", 0))
+            assert replies[-2:] == [[0, 0], 0] and changes() == before, replies
+            assert client.pipeline(("PUBLISH", "news", "x"), ("SET", "k", "w")) == [0, "OK"]
+            assert changes() >= before + 2
+
+
+@only_azimuth
 def doctor_names_what_defeats_appendfsync_always(stage: Stage) -> None:
     with Cluster(stage, members=2, redis=("--no-appendfsync-on-rewrite", "yes")) as cluster:
         node = cluster.wait_whole()

@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "health/merge/command.h"
 #include "health/redis/checkpoint_reader.h"
 #include "session/own_command.h"
 #include "tests/catch.h"
@@ -38,8 +39,11 @@ struct Primary {
 
   Primary() { machine.set_needs({.wanted = true}); }
 
-  void stream(std::string_view bytes) {
-    for (const char& byte : bytes) machine.on_stream(++offset, {&byte, 1});
+  void stream(std::string_view bytes, std::size_t piece = 1) {
+    for (std::size_t at = 0; at < bytes.size(); at += piece) {
+      const std::string_view read = bytes.substr(at, piece);
+      machine.on_stream(offset += read.size(), read);
+    }
   }
   std::string keyspace() const {
     std::map<int, int> counts = client_keys;
@@ -107,6 +111,62 @@ TEST_CASE("an idle primary writes one checkpoint, which covers its pings") {
   }
   CHECK(primary.stored == 1);
   CHECK(primary.machine.covered(primary.offset) == primary.offset);
+}
+
+TEST_CASE("published messages need no checkpoint, and a write behind them gets one") {
+  std::string messages;
+  for (const Command& each : {Command{"PUBLISH", "news", ""},
+                              {"SELECT", "3"},
+                              {"MULTI"},
+                              {"spublisH", std::string(kWrite), std::string(kWrite)},
+                              {"publish", "news", std::string(70'000, '*') + std::string(kWrite)},
+                              {"EXEC"}})
+    messages += merge::encode(each);
+  for (const std::size_t piece : {1U, 2U, 7U, 61U, 4096U, 65'536U, 1'000'000U}) {
+    CAPTURE(piece);
+    Primary primary;
+    primary.machine.hurry(kNever);
+    primary.pass({});
+    primary.stream(messages, piece);
+    primary.pass(seconds(1));
+    CHECK(primary.stored == 1);
+    CHECK(primary.machine.covered(primary.offset) == primary.offset);
+
+    primary.stream(messages + std::string(kWrite), piece);
+    CHECK(primary.machine.covered(primary.offset) == primary.offset - kWrite.size());
+    primary.pass(seconds(1));
+    CHECK(primary.stored == 2);
+    CHECK(primary.machine.covered(primary.offset) == primary.offset);
+  }
+}
+
+TEST_CASE("a checkpoint is repeated when messages have moved the stream far beyond it") {
+  Primary primary;
+  primary.pass({});
+  const std::string message =
+      merge::encode({"PUBLISH", "news", std::string(Checkpoints::kQuietBytesMax / 10, '.')});
+  for (int i = 0; i < 35; ++i) {
+    primary.stream(message, 4096);
+    primary.pass(seconds(1));
+    CHECK(primary.machine.covered(primary.offset) == primary.offset);
+    CHECK(primary.offset - primary.machine.confirmed().offset <= Checkpoints::kQuietBytesMax);
+  }
+  CHECK(primary.stored == 4);
+}
+
+TEST_CASE("I5: a value that looks like the head of a message hides no write") {
+  // The watch begins inside a value. That value ends with the head, and two real commands follow.
+  const Command own = set_checkpoint_key("text");
+  const std::string after = "\r\n" + std::string(kWrite) + merge::encode(own);
+  for (const std::size_t length : {kWrite.size(), after.size() - 2, std::size_t{1'000'000}}) {
+    const std::string head =
+        "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$" + std::to_string(length) + "\r\n";
+    QuietStream at_once(0, own), in_pieces(0, own);
+    CHECK_FALSE(at_once.feed(head.size() + after.size(), head + after));
+    CHECK(in_pieces.feed(head.size(), head));
+    CHECK_FALSE(in_pieces.feed(head.size() + after.size(), after));
+    CHECK(at_once.end() + in_pieces.end() == 0);
+  }
 }
 
 TEST_CASE("I5: a write is covered only once the checkpoint behind it is copied") {
