@@ -106,6 +106,7 @@ struct CallProgress {
   State state = State::kSent;
   bool suspect = false;    // The call may have ended its last connection (redis/disposition.h).
   bool tried = false;      // The call was sent again although it was a suspect.
+  bool reread = false;     // The `held` read was sent again because its primary was lost.
   bool asking = false;     // ASKING is sent before the call.
   bool migrating = false;  // The call got ASK or TRYAGAIN, so its slot is migrating key by key.
   // The blocked call was woken because its stream was gone. The stream may only have migrated.

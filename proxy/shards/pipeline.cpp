@@ -298,7 +298,8 @@ void Pipeline::advance() {
   if (retries_.any() && sent_ == 0) retries_.retry();
   while (!gone_ && calls_.open() != nullptr && calls_.open()->state == Call::State::kAnswered) {
     Call& call = *calls_.open();
-    if (call.answered_ns != 0 && !shards_.copies().release(account(), client_.self, calls_, call))
+    if (call.answered_ns != 0 && (retries_.rereads(call) ||
+                                  !shards_.copies().release(account(), client_.self, calls_, call)))
       break;
     calls_.pass_open();
     if (call.last) pass_command(call);

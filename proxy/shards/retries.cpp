@@ -206,6 +206,26 @@ void Retries::fail(Call& call, const std::string& why) {
   shards_.worker().metrics().count_error(ErrorKind::kClusterDown);
 }
 
+// Unlike a write's reply, the read's cannot wait for the successor's replicas instead: the former
+// primary may have answered after the successor's first write.
+bool Retries::rereads(Call& call) {
+  if (call.writes || !pipeline_.account().lost_since(*call.server, call.answered_ns)) return false;
+  // A scan's cursor is valid only at the server that issued it.
+  if (call.reread || call.pinned || call.keyless || call.row->handling == Handling::kScan)
+    return false;
+  // The read must not see a write that the client has sent after it (invariant I7).
+  for (const Call* later = call.next; later != nullptr; later = later->next) {
+    const bool any_slot = later->keyless || later->slot == Call::kNoSlot;
+    if (later->writes && (any_slot || later->slot == call.slot)) return false;
+  }
+  call.reread = true;
+  call.asking = call.migrating = false;
+  call.answered_ns = 0;
+  bounce(call);
+  pipeline_.mark_dirty();  // No reply will cause the retry.
+  return true;
+}
+
 void Retries::on_shut_out(Call& call, std::string_view refusal) {
   if (!call.doubted.empty()) return on_lost(call, true, false);
   call.state = Call::State::kAnswered;

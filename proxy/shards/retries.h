@@ -41,6 +41,9 @@ class Retries {
   // Makes a call wait like any bounced call. It is a write that a new primary would refuse, or a
   // read that a replica has not answered and that must take the client's own connection.
   void defer(Call& call) { bounce(call); }
+  // Bounces an answered `strong` read if its primary was lost or replaced before the replicas had
+  // confirmed it. Returns false otherwise, and if the read cannot be repeated.
+  bool rereads(Call& call);
   void on_shut_out(Call& call, std::string_view refusal);
   void on_behind_loss(Call& call) { give_up(call, kBehindLossReply, ErrorKind::kClusterDown); }
   void on_answered() { trouble_ = {}; }

@@ -373,6 +373,25 @@ def a_quorum_write_outlasts_a_planned_failover(stage):
 
 
 @only_azimuth
+def i7_a_strong_read_is_repeated_after_a_planned_failover(stage):
+    cluster = RedisCluster.of(stage, shards=1, replicas=2)
+    site, former = Sharded(stage, cluster, hold_ms=600_000), cluster.primaries[0]
+    reader, writer = site.connect(), site.connect()
+    heir, slow = cluster.shards[0].replicas
+    for client, key in ((reader, "a"), (writer, "b")):
+        expect(client.pipeline(["AZIMUTH", "CONSISTENCY", "strong"], ["INCR", key]), ["OK", 1])
+    slow.freeze()
+    send(reader, ["GET", "a"], ["MGET", "a", "c"], ["GET", "c"])
+    send(writer, ["GET", "b"], ["INCR", "b"])
+    wait_until(lambda: former.calls("get") + former.calls("mget") == 5 and former.calls("incr") == 3, 60, "the replies")
+    heir.do("CLUSTER", "FAILOVER")
+    # A second try of this read would see the write behind it.
+    expect_error(writer.read(), "CLUSTERDOWN azimuth")
+    slow.thaw()
+    expect(reader.read_n(3), [b"1", [b"1", None], None])
+
+
+@only_azimuth
 @only_plain
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):
     """Simulates a server that knows of a primary's demotion, but not yet of the successor."""
