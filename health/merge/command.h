@@ -11,12 +11,11 @@
 
 #include "conf/position.h"
 #include "health/base/numbers.h"
+#include "health/base/stream_command.h"
 
 namespace azimuth::merge {
 
 using Command = std::vector<std::string>;
-// A command whose words point into a buffer.
-using Words = std::vector<std::string_view>;
 
 // A RESP2 reply. An integer is stored in `text`. For nil and for arrays, `text` is unset.
 struct Reply {
@@ -30,10 +29,6 @@ struct Reply {
 
 std::string encode(const Command& command);
 
-inline constexpr std::size_t kMalformed = SIZE_MAX;
-// Reads the first command of `bytes` into `words` and returns its size: 0 if it is incomplete, or
-// kMalformed if it is not an array of at least one bulk string.
-std::size_t parse_command(std::string_view bytes, Words& words);
 // Returns the next offset at which a command may begin, or npos, after parse_command() has failed
 // at the offset `at` of `bytes` and left `words`. Those words are skipped up to the last: if each
 // looked like the head of a long command, a search through them would take quadratic time.

@@ -21,20 +21,6 @@ bool leaves_data_alone(const Words& words) {
 
 }  // namespace
 
-bool is_message(const Words& words) {
-  return equal_ignoring_case(words[0], "publish") || equal_ignoring_case(words[0], "spublish");
-}
-
-std::size_t rest_of_message(std::string_view bytes, const Words& words) {
-  if (words.size() != 2 || !is_message(words)) return 0;
-  bytes.remove_prefix(static_cast<std::size_t>(words[1].data() - bytes.data()) + words[1].size() +
-                      2);
-  const std::size_t head = bytes.find("\r\n");
-  std::uint32_t length = 0;
-  if (head == std::string_view::npos || !read_number(bytes.substr(1, head - 1), length)) return 0;
-  return head + 2 + length + 2 - bytes.size();
-}
-
 void LastWrite::on_stream(Position at, std::string_view bytes) {
   std::string joined = std::exchange(partial_, {});
   const bool follows = at == Position{seen_.epoch, seen_.offset + bytes.size()};

@@ -14,12 +14,6 @@
 
 namespace azimuth::merge {
 
-// Whether `words` are PUBLISH or SPUBLISH.
-bool is_message(const Words& words);
-// `bytes` are the beginning of a command, and `words` those that are complete. Returns how many
-// bytes are still to come if it publishes a message of known length, and otherwise 0.
-std::size_t rest_of_message(std::string_view bytes, const Words& words);
-
 class LastWrite {
  public:
   // Takes the stream's next `bytes`, which end at `at`. Reads them only up to the first write.

@@ -11,7 +11,6 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kDiskFullName = "disk_full";
 // A failed save deletes its temporary file, so a full disk rarely has exactly nothing free.
 constexpr std::uint64_t kFreeDiskBytesMin = kMiB, kFreeInodesMin = 8;
 constexpr std::string_view kAfterMakingRoom =
@@ -24,7 +23,7 @@ std::optional<Finding> disk_full(const DiskSight& disk, std::string_view folder)
   if (!lacks_bytes && disk.free_inodes >= std::min(kFreeInodesMin, disk.inodes / 10))
     return std::nullopt;
   return problem_of(
-      kDiskFullName, disk.mount_point,
+      "disk_full", disk.mount_point,
       std::format(
           "the disk of {} is full: {} has {} left", folder, disk.mount_point,
           lacks_bytes ? size_text(disk.free_bytes) : std::format("{} inodes", disk.free_inodes)),
@@ -37,7 +36,7 @@ std::optional<Finding> disk_full(const DiskSight& disk, std::string_view folder)
 std::optional<Finding> disk_full_by_reply(const std::string& address, std::string_view error) {
   if (!error.contains("No space left on device") && !error.contains("quota exceeded"))
     return std::nullopt;
-  return problem_of(kDiskFullName, address,
+  return problem_of("disk_full", address,
                     std::format("the disk of the Redis at {} is full, as Redis reports", address),
                     std::format("enlarge that disk, or delete files on it{}", kAfterMakingRoom));
 }
@@ -46,7 +45,7 @@ void blame_full_disks(Findings& findings) {
   std::set<std::string> disks;
   Findings kept;
   for (Finding& each : findings) {
-    if (each.name != kDiskFullName || disks.insert(each.subject).second)
+    if (each.name != "disk_full" || disks.insert(each.subject).second)
       kept.push_back(std::move(each));
   }
   findings = std::move(kept);

@@ -6,8 +6,9 @@
 
 #include "conf/letters.h"
 #include "health/base/lookup.h"
-#include "health/merge/last_write.h"
+#include "health/base/stream_command.h"
 #include "session/info_fields.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -71,7 +72,7 @@ CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
 }
 
 QuietStream::QuietStream(std::uint64_t offset, const std::vector<std::string>& own)
-    : end_(offset), own_(merge::encode(own)) {}
+    : end_(offset), own_(own_request(std::vector<std::string_view>(own.begin(), own.end()))) {}
 
 bool QuietStream::feed(std::uint64_t offset, std::string_view bytes) {
   const std::uint64_t fresh = offset - std::min(offset, end_ + partial_.size());

@@ -386,6 +386,8 @@ def check_reference_of_findings():
     names += in_source(r'\bwarning_of\(\s*"(\w+)"', "health/shards/placement_report.cpp")
     names += in_source(r'(?:warning_of\(|Level::kOk,)\s*"(\w+)"', "health/operations/followed_findings.cpp")
     names += in_source(r'kNotConnectingFinding = "(\w+)"', "health/operations/dial_finding.h")
+    names += in_source(r'\bproblem_of\(\s*"(\w+)"', "health/operations/disk_finding.cpp")
+    names += in_source(r'\bwarning_of\(\s*"(\w+)"', "health/operations/secret_finding.cpp")
     names += in_source(r'kLeaseLackFinding = "(\w+)"', "health/operations/lease_lack_finding.h")
     told = listed(table_rows("reference/findings.md", "Findings of status and doctor"), column=1)
     compare("reference/findings.md", "finding", names, told, 20)
