@@ -212,8 +212,9 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
     if (ended) throw Failure("the Redis of " + node + " cannot load the file; its log says why");
     if (primary.sent() == 0 && clock_now() - began > kDialsWithin) {
       if (!primary.was_dialed()) {
-        throw Failure("at " + node + ", " + not_connecting_text(primary.port()) + "; " +
-                      std::string(kNotConnectingAdvice));
+        throw Failure("at " + node + ", " + not_connecting_text(primary.port()) +
+                      "; SELinux or a firewall may forbid that: see troubleshooting.md in the "
+                      "manual");
       }
       throw Failure("the Redis of " + node + " does not ask for the file; its log says why");
     }
