@@ -10,8 +10,6 @@
 
 #include "conf/quoted.h"
 #include "health/base/why.h"
-#include "health/following/listed_replicas.h"
-#include "health/shards/redis_cli.h"
 
 namespace azimuth {
 namespace {
@@ -38,12 +36,13 @@ std::string text_without_server(const Finding& finding) {
   return std::string(finding.text).erase(at, finding.subject.size());
 }
 
-std::string likewise_at(std::vector<std::string> servers) {
-  if (const std::size_t count = servers.size(); count > kServersNamedMax) {
-    servers.resize(3);
-    servers.push_back(std::to_string(count - 3) + " more, which --json lists");
+// `hint` follows the count of the names that are left out.
+std::string listed_briefly(std::vector<std::string> names, std::string_view hint = {}) {
+  if (const std::size_t count = names.size(); count > kServersNamedMax) {
+    names.resize(3);
+    names.push_back(std::format("{} more{}", count - 3, hint));
   }
-  return "; likewise at " + listed(servers);
+  return listed(names);
 }
 
 }  // namespace
@@ -109,7 +108,7 @@ Finding replica_users_differ(const std::string& replica, const std::string& prim
       "replica_users", replica,
       std::format("the replica {} differs from its primary {} in the {} {}. A failover to it "
                   "would change who may log in, or with which rights",
-                  replica, primary, noun, listed(first_few(std::move(users)))),
+                  replica, primary, noun, listed_briefly(std::move(users))),
       "compare `ACL LIST` at both, repeat the missing ACL SETUSER or ACL DELUSER through azimuth, "
       "and save the users. If the difference is meant, add the user to redis.unshared_users");
 }
@@ -128,11 +127,11 @@ Finding replica_users_unknown(const std::string& replica, std::string_view error
                     "give azimuth's own login `+acl|list +acl|getuser` at each server");
 }
 
-Finding servers_gone(std::vector<std::string> addresses, std::string_view removal,
-                     bool has_replica) {
+Finding servers_gone(std::vector<std::string> addresses, Duration down_for,
+                     std::string_view removal, bool has_replica) {
   const std::string text =
       std::format("azimuth ignores the servers that have been down for over {} minutes: {}",
-                  kServerGoneAfter.ms / 60'000, listed(first_few(std::move(addresses))));
+                  down_for.ms / 60'000, listed_briefly(std::move(addresses)));
   if (has_replica) {
     return {Finding::Level::kOk, "servers_gone", "servers",
             std::format("{}. {} removes them", text, removal)};
@@ -179,7 +178,9 @@ Findings grouped_by_server(const Findings& findings) {
     }
   }
   for (std::size_t i = 0; i < groups.size(); ++i) {
-    if (!others[i].empty()) groups[i].text += likewise_at(std::move(others[i]));
+    if (!others[i].empty())
+      groups[i].text +=
+          "; likewise at " + listed_briefly(std::move(others[i]), ", which --json lists");
   }
   return groups;
 }

@@ -36,10 +36,11 @@ Finding replica_users_differ(const std::string& replica, const std::string& prim
 std::size_t count_replicas_with_other_users(const Findings& findings);
 // Warns that a replica is back after a long time, and that ACL LIST has got `error`.
 Finding replica_users_unknown(const std::string& replica, std::string_view error);
-// Names the `addresses`, at least one, that are gone (kServerGoneAfter) but still listed. `removal`
-// is the command that removes them. It is a warning unless each primary still `has_replica`.
-Finding servers_gone(std::vector<std::string> addresses, std::string_view removal,
-                     bool has_replica);
+// Names the `addresses`, at least one, that are still listed after they have been `down_for` so
+// long. `removal` is the command that removes them. It is a warning unless each primary still
+// `has_replica`.
+Finding servers_gone(std::vector<std::string> addresses, Duration down_for,
+                     std::string_view removal, bool has_replica);
 
 // Reports that `azimuth doctor` ran out of time before it reached the server at `address`.
 Finding not_examined(const std::string& address);

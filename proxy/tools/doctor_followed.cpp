@@ -80,7 +80,8 @@ class FollowedExam {
     std::ranges::for_each(map->replaced, discover);
     visit_all();
     Findings all = judge_all();
-    if (!gone.empty()) all.push_back(servers_gone(gone, "CLUSTER FORGET", has_replicas));
+    if (!gone.empty())
+      all.push_back(servers_gone(gone, kServerGoneAfter, "CLUSTER FORGET", has_replicas));
     all.push_back(report_placement(*map).finding);
     const auto is_unset = [](const ServerVisit& each) { return each.min_replicas == "0"; };
     if (std::ranges::any_of(visits_, is_unset)) {
@@ -111,7 +112,8 @@ class FollowedExam {
         if (replicas.is_gone(each.address, now)) gone.push_back(to_string(each.address));
       }
       if (!gone.empty())
-        of_sentinels.push_back(servers_gone(gone, "SENTINEL RESET", !present.empty()));
+        of_sentinels.push_back(
+            servers_gone(gone, kServerGoneAfter, "SENTINEL RESET", !present.empty()));
     }
     visit_all();
     Findings all = judge_all();

@@ -243,6 +243,9 @@ def over_shards_a_replica_that_has_missed_a_deletion_is_a_problem(stage: Any) ->
     for each in cluster.nodes:
         each.do("ACL", "SETUSER", "leaver", "on", ">secret")
     shard.primary.do("ACL", "DELUSER", "leaver")
+    shard.replicas[0].do("CONFIG", "SET", "cluster-replica-no-failover", "no")
+    wait_until(lambda: b"nofailover" not in next(
+        line for line in shard.primary.ask("CLUSTER", "NODES").splitlines() if b"slave" in line), 60, "gossip")
     site = Sharded(stage, cluster)
     found = wait_until(lambda: [each for each in site.status().get("findings", []) if each["name"] == "replica_users"],
                        60, "the finding")
