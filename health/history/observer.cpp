@@ -26,13 +26,17 @@ Names names_without(const Names& names, const Names& others) {
 }
 
 // Returns "" if nothing has changed. `readers` are new members that want no vote.
-std::string change_in_words(const Electorate& was, const Electorate& is, const Names& readers) {
+std::string change_in_words(const Electorate& was, const ConsensusState& core,
+                            const Names& readers) {
+  const Electorate& is = core.state.electorate;
+  Names added = names_without(was.removed, is.removed);
+  std::erase_if(added, [&](const std::string& node) { return core.is_forgotten(node); });
   Names parts;
   const auto add = [&](const Names& names, const char* what) {
     for (const std::string& name : names) parts.push_back(name + what);
   };
   add(names_without(is.removed, was.removed), " was removed");
-  add(names_without(was.removed, is.removed), " was added again");
+  add(added, " was added again");
   add(names_without(is.voters, was.voters), " became a voter");
   add(names_without(names_without(was.voters, is.voters), is.removed), " no longer votes");
   add(readers, " joined without a vote");
@@ -352,7 +356,7 @@ void Observer::watch_members(const Sight& sight) {
     Names readers = names_without(state.members.with_redis, with_redis_);
     std::erase_if(readers,
                   [&](const std::string& node) { return core.known_of(node).facts.wants_vote; });
-    const std::string words = change_in_words(electorate_, state.electorate, readers);
+    const std::string words = change_in_words(electorate_, core, readers);
     if (!words.empty())
       exchange_.state(sight.unix_ms, MembersChanged{state.accepted, sight.unix_ms, words});
   }

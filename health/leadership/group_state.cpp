@@ -166,6 +166,11 @@ bool read_members_line(std::string_view line, MembersState& members) {
     return words.size() == 4 && read_number(words[1], behind.counted_to.epoch) &&
            read_number(words[2], behind.counted_to.offset) && members.behind.size() <= kVotersMax;
   }
+  if (what == "removal" || what == "forgotten") {
+    Removal entry{.node = std::string(words.back()), .is_forgotten = what == "forgotten"};
+    return words.size() == 4 && read_number(words[1], entry.epoch) &&
+           read_number(words[2], entry.version) && note_removal(members.removals, entry);
+  }
   if (what == "committed") {
     VersionRange& range = members.committed.emplace_back();
     return words.size() == 4 && read_number(words[1], range.first) &&
@@ -202,18 +207,6 @@ bool Electorate::has(std::string_view node) const noexcept {
 
 bool Electorate::removes(std::string_view node) const noexcept {
   return std::ranges::find(removed, node) != removed.end();
-}
-
-bool Electorate::has_room_to_remove(std::string_view node) const {
-  std::vector<std::string> names = removed_and_region();
-  names.emplace_back(node);
-  return fit_as_removed(names);
-}
-
-bool Electorate::has_room_for_region(std::string_view name) const {
-  Electorate next = *this;
-  next.region = name;
-  return name.size() < kNameBytesMax && fit_as_removed(next.removed_and_region());
 }
 
 std::vector<std::string> Electorate::removed_and_region() const {
@@ -307,6 +300,10 @@ std::string encode(const MembersState& members) {
     append_line(out, "behind", {to_string(to.epoch), to_string(to.offset), node});
   for (const auto& [first, last, digest] : members.committed)
     append_line(out, "committed", {to_string(first), to_string(last), to_string(digest)});
+  for (const auto& [node, epoch, version, is_forgotten] : members.removals) {
+    append_line(out, is_forgotten ? "forgotten" : "removal",
+                {to_string(epoch), to_string(version), node});
+  }
   // Release 0.5.0 knows few of the lines below, and would leave them to become false. It rewrites
   // the file before it takes part if `lease_ms` is below its setting, so that line is 1 ms short.
   const bool is_newer = members.quorum_epoch != kAnyEpoch || members.diskless ||

@@ -12,8 +12,10 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/limits.h"
 #include "conf/position.h"
 #include "conf/result.h"
+#include "health/leadership/removals.h"
 #include "health/redis/local_redis.h"
 
 namespace azimuth {
@@ -37,6 +39,7 @@ struct Electorate {
   std::vector<std::string> voters;  // sorted
   // The nodes that an operator has removed. They stay out until an operator adds them again. The
   // list is sorted, and has at most kRemovedMax names with at most kRemovedBytesMax bytes in total.
+  // Older names make room for new ones, and are then kept in MembersState::removals.
   std::vector<std::string> removed = {};
   // The primary region, if an operator has set one. Only its members should then vote, regardless
   // of cluster.voter. If this is empty, cluster.voter decides.
@@ -45,8 +48,6 @@ struct Electorate {
   std::size_t majority() const noexcept { return voters.size() / 2 + 1; }
   bool has(std::string_view node) const noexcept;
   bool removes(std::string_view node) const noexcept;
-  bool has_room_to_remove(std::string_view node) const;
-  bool has_room_for_region(std::string_view name) const;
   // Returns `removed` in the form that is saved and sent, with "@" + region as an extra name. An
   // older release that knows no regions takes that name for a removed node, and so preserves it.
   // The extra name counts towards the size limits of `removed`.
@@ -64,6 +65,8 @@ struct Electorate {
 };
 // Whether `names` is within the size limits of Electorate::removed.
 bool fit_as_removed(const std::vector<std::string>& names);
+// The longest name of a primary region. With its prefix, it is sent like the name of a node.
+inline constexpr std::size_t kRegionBytesMax = kNameBytesMax - 1;
 
 // What a node remembers of a network split (splits.md). The fields are reset once the node has
 // rejoined a majority.
@@ -127,6 +130,7 @@ struct MembersState {
   // If the local Redis loads data that reaches one of these positions, it has lost no write that it
   // acknowledged. It has synced each write since the first, and the node has stopped at the second.
   Position synced_from = kNoLimit, stopped_at = kNoLimit;
+  std::vector<Removal> removals = {};  // the record of removed nodes (removals.h)
 
   friend bool operator==(const MembersState&, const MembersState&) = default;
 };

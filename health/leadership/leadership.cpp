@@ -136,6 +136,7 @@ void Leadership::membership_progress(Instant now) {
   }
   if (members_progress(now)) return;
   readmit(now);
+  keep_out_returned(now);
   if (!core_.may_propose()) return;
   if (!core_.change) {
     if (auto next = voter_changes_.wanted(core_, now)) propose(now, std::move(*next));
@@ -252,7 +253,8 @@ std::vector<std::pair<std::string, std::string>> Leadership::sources() const {
   std::vector<std::pair<std::string, std::string>> told;
   if (!core_.lead) return told;
   for (const auto& [node, known] : core_.peers) {
-    if (!known.grant || !known.grant->in_sync || core_.state.electorate.removes(node)) continue;
+    const bool replicates = known.facts.alive && known.grant && known.grant->in_sync;
+    if (!replicates || core_.state.electorate.removes(node)) continue;
     const std::string& source = known.grant->source;
     told.emplace_back(node, source.empty() ? core_.settings.node : source);
   }
@@ -267,12 +269,14 @@ void Leadership::ask(Instant now, const Wish& wish) {
   const bool is_answered_here = core_.lead || core_.view.leader.empty() || has_bad_name(wish) ||
                                 wish.kind == Wish::Kind::kForce ||
                                 (wish.kind == Wish::Kind::kSwitchOver && core_.in_split());
+  Wish forwarded = wish;
+  forwarded.is_member = wish.kind == Wish::Kind::kRemove && core_.remembers(wish.node);
   if (wish.gives_up_voters())
     on_loss_wish(now, wish);
   else if (is_answered_here)
     on_wish(now, core_.settings.node, wish);
   else
-    send(core_.view.leader, wish);
+    send(core_.view.leader, forwarded);
   settle(now);
 }
 
@@ -487,11 +491,21 @@ bool Leadership::members_progress(Instant now) {
     if (!core_.change) propose(now, policy::electorate_by(core_, wished_->wish));
     wished_->written = complete_change(now);
     if (!wished_->written) return true;
+    const bool adds = wished_->wish.kind == Wish::Kind::kAdd;
+    record_removals(now, *core_.lead->before, adds ? wished_->wish.node : std::string());
   }
   const bool early =
       defective(Defect::kRemovalAnsweredEarly) || defective(Defect::kTwoVotersAtOnce);
   if (core_.committed() || early) answer_wished({WishStanding::kDone});
   return true;
+}
+
+void Leadership::keep_out_returned(Instant now) {
+  if (core_.change || !core_.may_propose()) return;
+  std::optional<Electorate> next = policy::with_returned_node(core_);
+  if (!next) return;
+  propose(now, std::move(*next));
+  if (complete_change(now)) record_removals(now, *core_.lead->before, {});
 }
 
 void Leadership::answer_wished(const Objection& said) {
@@ -536,7 +550,9 @@ void Leadership::on_loss_wish(Instant now, const Wish& wish) {
   event("voters_lost", listed({lost.begin(), lost.end()}) + ". " + outlook);
   loss_wish_ = wish.id;
   loss_granted_at_ = now;
+  const Electorate before = core_.state.electorate;
   enter_era(now, next);
+  record_removals(now, before, {});
 }
 
 }  // namespace azimuth

@@ -31,7 +31,9 @@ class Leadership final : public Consensus {
                   std::uint64_t random);
   void on_pods(Instant now, PodCount count);
   // Whether `node` is or was a member or a voter.
-  bool knows(std::string_view node) const { return core_.peers.contains(node); }
+  bool knows(std::string_view node) const {
+    return core_.peers.contains(node) || core_.returned.contains(node) || core_.remembers(node);
+  }
 
   // Reports the nodes that this node cannot reach by TCP. Only the first kVotersMax are used.
   // Repeat the call every two seconds while there are any. `all_tried` means that the result for
@@ -147,6 +149,8 @@ class Leadership final : public Consensus {
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
   // Advances the operator's change of members. Returns true if other changes of voters must wait.
   bool members_progress(Instant now);
+  // Lists a forgotten node that is running as removed again, which tells that node that it is out.
+  void keep_out_returned(Instant now);
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);

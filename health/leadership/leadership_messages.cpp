@@ -48,6 +48,12 @@ void fields(auto& codec, MaybeConst<Behind> auto& m) {
   codec.clipped(m.node, kNameBytesMax), codec(m.counted_to);
 }
 
+// The name is saved as a word of a text file, so it must be as well formed as a voter's.
+void fields(auto& codec, MaybeConst<Removal> auto& m) {
+  codec.clipped(m.node, kNameBytesMax), codec(m.epoch, m.version, m.is_forgotten);
+  judge(codec, Electorate{.voters = {m.node}});
+}
+
 void fields(auto& codec, MaybeConst<WriteRecord> auto& m) {
   codec(m.quorum_epoch, m.stale_below, m.recent_bytes);
 }
@@ -195,6 +201,7 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more(m.only_quorum)) codec(m.only_quorum);
   } else if constexpr (MaybeConst<M, Wish>) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
+    if (codec.more(m.is_member)) codec(m.is_member);
   } else if constexpr (MaybeConst<M, BallotOver>) {
     codec(m.epoch), codec.clipped(m.why, kReasonBytesMax);
     if (codec.more(!m.why_codes.empty())) codec.text(m.why_codes, kReasonCodesBytesMax);
@@ -219,6 +226,8 @@ void message_fields(Codec& codec, M& m) {
     codec(m.founding, m.electorate), removed_fields(codec, m.electorate);
   } else if constexpr (MaybeConst<M, Saving>) {
     codec(m.epoch, m.for_ms);
+  } else if constexpr (MaybeConst<M, Removals>) {
+    codec(m.founding), codec.list(m.entries, Removals::kEntriesMax, codec);
   } else if constexpr (MaybeConst<M, Unreached>) {
     node_names(codec, m.nodes, kVotersMax);
   } else {
@@ -259,6 +268,7 @@ static_assert(kVotersMax * (kNameBytesMax + 1) + kRemovedBytesMax + kRemovedMax 
                       kReasonBesideElectorateBytesMax + 190 <=
                   kGroupMessageBytesMax,
               "an electorate fits in each message that has one");
+static_assert(Removals::kEntriesMax * (kNameBytesMax + 22) + 10 <= kGroupMessageBytesMax);
 static_assert(kReasonBytesMax + kReasonCodesBytesMax + 150 <= kGroupMessageBytesMax,
               "a ProbeReply has room for its reasons in both forms, and 150 bytes for its numbers");
 

@@ -333,6 +333,8 @@ struct Wish {
   std::string node;      // the target; for a switchover, empty means the best successor
   // Whether an operator asked for the switchover. If so, cluster.prefer must not undo it.
   bool by_hand = true;  // never sent to peers
+  // For kRemove: the sender remembers `node` as a member. A leader that joined later may not.
+  bool is_member = false;
 
   bool is_about_region() const { return kind >= Kind::kMove && kind <= Kind::kResetRegion; }
   bool gives_up_voters() const { return kind == Kind::kLose || kind == Kind::kLoseConfirmed; }
@@ -454,12 +456,21 @@ struct ReadLeaseAnswer {
   friend bool operator==(const ReadLeaseAnswer&, const ReadLeaseAnswer&) = default;
 };
 
+// A part of the sender's record of removed nodes (removals.h). Release 0.6.0 rejects it.
+struct Removals {
+  static constexpr std::size_t kEntriesMax = 12;
+  std::uint32_t founding = 0;
+  std::vector<Removal> entries;
+
+  friend bool operator==(const Removals&, const Removals&) = default;
+};
+
 // Any of the messages above. New kinds can be appended: an older release rejects those messages,
 // but still reads all others.
 using GroupMessage =
     std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
                  WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,
-                 AskOffset, HasOffset, NewEra, Saving, AskReadLease, ReadLeaseAnswer>;
+                 AskOffset, HasOffset, NewEra, Saving, AskReadLease, ReadLeaseAnswer, Removals>;
 
 std::string encode(const GroupMessage& message);
 // Whether `message` fits into a datagram. A Renew with all of its optional parts may not.

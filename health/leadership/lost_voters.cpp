@@ -65,7 +65,8 @@ Objection find_lost(const Core& core, PodCount pods, std::string_view names, Nod
     for (const auto& [node, known] : core.peers)
       if (known.facts.region == name) meant.insert(node);
     if (core.settings.region == name) meant.insert(core.settings.node);
-    if (core.is_self(name) || core.state.electorate.has(name) || core.peers.contains(name))
+    if (core.is_self(name) || core.state.electorate.has(name) || core.peers.contains(name) ||
+        core.remembers(name) || core.is_forgotten(name))
       meant = {name};
     if (meant.empty()) {
       return refusal("no member, witness or region " + name.substr(0, kNameBytesMax) +
@@ -166,10 +167,9 @@ Objection Survey::choose_survivors(Instant now, Electorate& next, std::string& o
 
   next = core_.state.electorate;
   next.region = core_.region_of(best);
-  if (!core_.state.electorate.has_room_for_region(next.region)) {
-    return refusal(
-        best + " has the most data, and the list of removed nodes leaves no room for its region");
-  }
+  if (next.region.size() > kRegionBytesMax)
+    return refusal(best + " has the most data, but its node.region is longer than 63 bytes");
+  next = with_room(core_, std::move(next));
   // Members of the region that are left out here become voters later, once they are in sync.
   next.voters.clear();
   for (const std::string& node : members) {

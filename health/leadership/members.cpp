@@ -54,7 +54,7 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
 }
 
 Objection objection_to_add(const Core& core, const std::string& node) {
-  if (core.state.electorate.removes(node)) return {};
+  if (core.is_out(node)) return {};
   if (core.is_self(node) || core.state.electorate.has(node))
     return {WishStanding::kAlready, node + " is a member already"};
   if (core.peers.contains(node) && core.known_of(node).facts.takes_part()) {
@@ -67,25 +67,20 @@ Objection objection_to_add(const Core& core, const std::string& node) {
                  "with the cluster's key and its seeds, and it joins by itself");
 }
 
-Objection objection_to_removal(const Core& core, Instant now, const std::string& node) {
-  if (core.state.electorate.removes(node))
+Objection objection_to_removal(const Core& core, Instant now, const Wish& wish) {
+  const std::string& node = wish.node;
+  if (core.is_out(node))
     return {WishStanding::kAlready, node + " was removed from the cluster already"};
   const bool voter = core.state.electorate.has(node);
-  const bool is_member = core.is_self(node) || voter ||
-                         std::ranges::binary_search(core.state.members.with_redis, node);
+  const bool is_member = core.is_self(node) || voter || core.remembers(node) || wish.is_member;
   if (!is_member && !core.peers.contains(node))
     return refusal("no member or witness " + node +
                    " is known here; just stop a client node (sidecar)");
   if (!is_member && !core.known_of(node).facts.takes_part())
     return refusal(node +
                    " is a client node (sidecar): it has neither a Redis nor a vote; just stop it");
-  if (!core.state.electorate.has_room_to_remove(node)) {
-    return refusal("no more nodes can be listed as removed than " +
-                   listed(core.state.electorate.removed) +
-                   ": forget one whose process is gone for good by `azimuth member add NODE`");
-  }
   if (!voter) return {};
-  return objection_to_voters(core, now, electorate_by(core, {Wish::Kind::kRemove, 0, node}), node);
+  return objection_to_voters(core, now, electorate_by(core, wish), node);
 }
 
 // Whether the voters outside the primary region are still needed. They are needed until all members
@@ -113,11 +108,8 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
                         ? "none has a node.region"
                         : "there are members in " + listed({regions.begin(), regions.end()})));
   }
-  if (!present.has_room_for_region(region)) {
-    return refusal(
-        "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
-        "add NODE` to forget a node that was removed and is gone for good");
-  }
+  if (region.size() > kRegionBytesMax)
+    return refusal("the name of a primary region may have at most 63 bytes");
   // Count the members that vote now, to see whether the move would leave fewer. During an
   // unfinished earlier move, two regions vote, which inflates the count. So cap the count at the
   // number of members in the current primary region.
@@ -151,6 +143,28 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
 
 }  // namespace
 
+Electorate with_room(const Core& core, Electorate next) {
+  Names names = core.state.electorate.removed;
+  std::ranges::stable_sort(names, {}, [&](const std::string& node) {
+    return std::pair(core.alive(node), removal_of(core.state.members.removals, node).when());
+  });
+  for (const std::string& node : names)
+    if (!fit_as_removed(next.removed_and_region())) std::erase(next.removed, node);
+  return next;
+}
+
+std::optional<Electorate> with_returned_node(const Core& core) {
+  for (const auto& [node, facts] : core.returned) {
+    if (!facts.takes_part()) continue;
+    Electorate next = electorate_by(core, {Wish::Kind::kRemove, 0, node});
+    const auto is_displaced = [&](const std::string& other) {
+      return core.alive(other) && !next.removes(other);
+    };
+    if (std::ranges::none_of(core.state.electorate.removed, is_displaced)) return next;
+  }
+  return std::nullopt;
+}
+
 Electorate electorate_by(const Core& core, const Wish& wish) {
   Electorate next = core.state.electorate;
   if (wish.is_about_region()) {
@@ -161,7 +175,7 @@ Electorate electorate_by(const Core& core, const Wish& wish) {
     std::erase(next.voters, wish.node);
     insert_sorted(next.removed, wish.node);
   }
-  return next;
+  return with_room(core, std::move(next));
 }
 
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
@@ -179,16 +193,17 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
   // it, because automatic scaling would undo the change. Adding a removed pod that is not running
   // is allowed: that only deletes its name from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
-  const bool is_out = core.state.electorate.removes(wish.node);
+  const bool is_out = core.is_out(wish.node);
+  const bool runs = core.alive(wish.node) || core.returned.contains(wish.node);
   if (ordinal && pods.replicas != 0 &&
-      (wish.kind == Wish::Kind::kAdd ? *ordinal >= pods.replicas && is_out && core.alive(wish.node)
+      (wish.kind == Wish::Kind::kAdd ? *ordinal >= pods.replicas && is_out && runs
                                      : *ordinal < pods.replicas && !is_out)) {
     return refusal("the StatefulSet " + core.settings.stateful_set + " has " +
                    std::to_string(pods.replicas) + " replicas, and that says whether " + wish.node +
                    " is a member: change replicas instead");
   }
   return wish.kind == Wish::Kind::kAdd ? objection_to_add(core, wish.node)
-                                       : objection_to_removal(core, now, wish.node);
+                                       : objection_to_removal(core, now, wish);
 }
 
 std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) const {

@@ -222,6 +222,12 @@ std::size_t place_rank(const Core& core, const std::string& node);
 Objection move_standing(const Core& core, const Successors& successors, Instant now,
                         const std::string& region);
 
+// Returns `next` without as many of the present removed names as must go for the rest to fit. Nodes
+// that are not running go first, and among those the ones that were removed first.
+Electorate with_room(const Core& core, Electorate next);
+// Returns the electorate that lists a forgotten node as removed again, because that node is
+// running. Returns nullopt if there is no such node, or if other running nodes take up the room.
+std::optional<Electorate> with_returned_node(const Core& core);
 Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish);

@@ -49,7 +49,7 @@ std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer&
   std::vector<std::string> surplus;
   for (const auto& [ordinal, life] : pods) {
     const std::string node = pod_name(set, ordinal);
-    if (ordinal < answer.replicas || view.electorate.removes(node)) continue;
+    if (ordinal < answer.replicas || view.electorate.removes(node) || life.is_forgotten) continue;
     // This pod appeared after `replicas` was fetched, so the StatefulSet may have grown since.
     if (life.since >= answer.asked) return {};
     surplus.insert(life.alive ? surplus.end() : surplus.begin(), node);
@@ -64,17 +64,12 @@ std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, c
                               const GroupView& view) {
   if (answer.replicas == 0 || view.electorate.version == 0) return {};
   std::vector<Wish> due;
-  std::string gone;  // a dead pod that can be dropped from the list of removed nodes
   for (const std::string& node : view.electorate.removed) {
     const std::optional<std::uint32_t> ordinal = pod_ordinal(set, node);
     if (ordinal && *ordinal < answer.replicas) due.push_back({Wish::Kind::kAdd, 0, node});
-    if (ordinal && !life_of(pods, *ordinal).alive) gone = node;
   }
-  for (const std::string& node : pods_to_remove(set, answer, pods, view)) {
-    const bool makes_room = !view.electorate.has_room_to_remove(node) && !gone.empty();
-    due.push_back(
-        {makes_room ? Wish::Kind::kAdd : Wish::Kind::kRemove, 0, makes_room ? gone : node});
-  }
+  for (const std::string& node : pods_to_remove(set, answer, pods, view))
+    due.push_back({Wish::Kind::kRemove, 0, node});
   return due;
 }
 
@@ -94,6 +89,13 @@ void Scaling::on_node(Instant now, std::string_view node, std::uint64_t boot, bo
   // grown, so the primary asks the Kubernetes API again at once.
   if (view_.leading && life.boot != boot && *ordinal >= last_replicas_) asked_.reset();
   life = {alive, boot, life.boot == boot ? life.since : now};
+}
+
+void Scaling::on_members(const policy::Core& core) {
+  for (const std::string& node : core.state.members.with_redis)
+    if (const auto ordinal = pod_ordinal(set_, node)) pods_.try_emplace(*ordinal);
+  for (auto& [ordinal, life] : pods_)
+    life.is_forgotten = core.is_forgotten(pod_name(set_, ordinal));
 }
 
 void Scaling::on_view(Instant now, const GroupView& view) {

@@ -31,7 +31,8 @@ struct ScaleAnswer {
 struct PodLife {
   bool alive = false;
   std::uint64_t boot = 0;
-  Instant since{};  // when this node first saw the pod with the boot id `boot`
+  Instant since{};            // when this node first saw the pod with the boot id `boot`
+  bool is_forgotten = false;  // as in ConsensusState, so the pod was removed already
 };
 using PodLives = std::map<std::uint32_t, PodLife>;  // by ordinal
 
@@ -48,6 +49,9 @@ class Scaling {
   Scaling(std::string set, std::uint32_t ordinal, std::uint32_t expected, Instant now);
 
   void on_node(Instant now, std::string_view node, std::uint64_t boot, bool alive);
+  // Call before on_view(). A member without a vote must be removed too if it was scaled away before
+  // this node started, and only the saved state still knows of it.
+  void on_members(const policy::Core& core);
   // Call at least once a second, and whenever the view changes.
   void on_view(Instant now, const GroupView& view);
 

@@ -164,8 +164,14 @@ void Group::start(const TlsContexts& tls) {
 }
 
 GroupSight Group::sight() const {
-  return {gossip_.self(), gossip_.nodes(), published_, redis_.address(),
-          is_sidecar() ? sidecar_.history() : barrier_.state().forks};
+  GroupSight seen{gossip_.self(), gossip_.nodes(), published_, redis_.address(),
+                  is_sidecar() ? sidecar_.history() : barrier_.state().forks};
+  if (has_left()) return seen;
+  seen.remembered = leadership_.state().members.with_redis;
+  std::erase_if(seen.others, [this](const NodeRecord* each) {
+    return each->takes_part() && leadership_.core().is_forgotten(each->id);
+  });
+  return seen;
 }
 
 // --- the turn ------------------------------------------------------------------------------------

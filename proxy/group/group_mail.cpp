@@ -435,9 +435,10 @@ void Group::try_nodes(const std::shared_ptr<const LinkCertificates>& certificate
 }
 
 Findings Group::findings() const {
-  if (has_left()) return reach_.findings(published_, {});  // leadership rests, and forgets nothing
+  if (has_left()) return reach_.findings(published_, {}, {});  // leadership rests
   Findings all = stateful_set_ ? stateful_set_->machine().findings(clock_now()) : Findings{};
-  for (Finding& each : reach_.findings(published_, leadership_.unreached_by(gossip_.self().id))) {
+  for (Finding& each : reach_.findings(published_, leadership_.unreached_by(gossip_.self().id),
+                                       non_voters(sight()))) {
     all.push_back(std::move(each));
   }
   for (Finding& each : health_findings(sight())) all.push_back(std::move(each));

@@ -176,6 +176,16 @@ std::vector<std::string> avoided_members(const GroupSight& sight) {
   return ids;
 }
 
+std::vector<std::string> non_voters(const GroupSight& sight) {
+  const Electorate& electorate = sight.view.electorate;
+  // A client node never learns of a removal.
+  if (electorate.version == 0 || !sight.self.takes_part()) return {};
+  std::vector<std::string> ids(sight.remembered.begin(), sight.remembered.end());
+  std::erase_if(
+      ids, [&](const std::string& id) { return electorate.has(id) || electorate.removes(id); });
+  return ids;
+}
+
 bool has_or_gets_vote(const NodeRecord& node, const Electorate& electorate) {
   return electorate.has(node.id) || (node.wants_vote && electorate.voters.size() < kVotersMax);
 }
@@ -450,7 +460,8 @@ void describe(const GroupSight& sight, NodeReport& report) {
   cluster.primary_region = view.electorate.region;
   cluster.why_not_fresh = why_reads_may_miss(sight);
   const std::vector<std::string> avoided = avoided_members(sight);
-  std::vector<std::string> unseen = view.electorate.voters;
+  std::vector<std::string> unseen = non_voters(sight);
+  unseen.insert(unseen.end(), view.electorate.voters.begin(), view.electorate.voters.end());
   for (const NodeRecord* record : nodes_of(sight)) {
     std::erase(unseen, record->id);
     if (record != &sight.self && view.electorate.removes(record->id)) continue;
@@ -463,7 +474,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
       ++cluster.sidecars;
     }
   }
-  // Voters that the state file names, and that nobody has seen since: dead, and not forgotten.
+  // Members that the saved state names, and that nobody has seen since: dead, and not forgotten.
   for (std::string& id : unseen) {
     MemberStatus& member = report.members.emplace_back();
     member.id = std::move(id);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -28,6 +29,8 @@ struct GroupSight {
   const GroupView& view;
   Endpoint redis;  // of a member
   const std::vector<Fork>& forks;
+  // The other members that an election would wait for (MembersState::with_redis).
+  std::span<const std::string> remembered = {};
 };
 
 // The ids of the members that other nodes do not read from, and that DNS and Sentinel answers leave
@@ -35,6 +38,8 @@ struct GroupSight {
 // bad probes, or the first name among equals. Avoiding several zones could overload the remaining
 // ones.
 std::vector<std::string> avoided_members(const GroupSight& sight);
+// The remembered members that neither vote nor were removed.
+std::vector<std::string> non_voters(const GroupSight& sight);
 // Whether `node` votes, or is about to. A sidecar's `electorate` is empty.
 bool has_or_gets_vote(const NodeRecord& node, const Electorate& electorate);
 // The warnings about impaired members and slow disks, this node included.

@@ -1,5 +1,6 @@
 """Members that come and go while clients read and write: `azimuth member remove|add`, and what it refuses."""
 # load: 30 s, 50 % of a core
+import functools
 import os
 import subprocess
 import sys
@@ -224,6 +225,47 @@ def who_joins_with_data_of_its_own_or_anothers_id_is_refused(stage):
         assert taken.status()["ready"] is True, taken.status()
         double.kill(redis=True)
         cluster.nodes.remove(double)
+
+
+# --- members that are gone -------------------------------------------------------------------------
+
+
+@only_azimuth
+def a_stopped_reader_is_missing_until_it_is_removed_and_stays_out_once_it_is_forgotten(stage: harness.Stage) -> None:
+    with Cluster(stage, members=1) as cluster:
+        primary = cluster.wait_whole()
+
+        def missing() -> list[tuple[str, str]]:
+            return [(each["subject"], each["level"]) for each in primary.status().get("findings", []) if each["name"] == "missing"]
+
+        reader = cluster.add("d1", voter=False, bootstrap=3)
+        reader.start()
+        wait_until(lambda: is_ready_at(primary, "d1"), 40, "d1 in sync")
+        cluster.write(primary, "k", "old")
+        cluster.wait_same_data()
+        reader.end()
+        primary.end()
+        primary.seeds = []
+        primary.start()
+        wait_until(lambda: missing() == [("d1", "warning")], 20, "the warning")
+        assert 'azimuth_member_ready{member="d1",zone=""} 0' in primary.get("/metrics")[1]
+        change(stage, primary, "remove", "d1")
+        assert not missing() and [each["id"] for each in primary.status()["members"]] == [primary.id]
+
+        for name in "efghi":  # five names of this length fill the list
+            other = cluster.add(f"{name}1", node_id=name * 64, voter=False, bootstrap=3)
+            other.start()
+            wait_until(functools.partial(is_ready_at, primary, other.id), 40, f"{name}1 in sync")
+            change(stage, primary, "remove", other.id)
+            other.kill(redis=True)
+        assert "d1" not in primary.status()["cluster"]["removed"]
+        cluster.write(primary, "k", "new")
+        reader.start()
+        wait_until(lambda: reader.status()["role"] == "removed", 20, "d1 told")
+        with reader.redis.connect(timeout=5) as client:
+            assert client.cmd("GET", "k") == b"old"
+        change(stage, primary, "add", "d1")
+        wait_until(lambda: is_ready_at(primary, "d1"), 40, "d1 in sync")
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ const std::map<std::size_t, std::set<std::size_t>> kAppended{
     {5, {3, 2, 1}},
     {6, {59, 58, 57, 56, 53, 52, 51, 45, 31, 25, 24, 23, 21, 13, 12, 1}},
     {8, {8, 7, 6, 5, 4, 3, 2, 1}},
+    {9, {1}},
     {10, {1}},
     {11, {2}},
     {15, {30, 29, 27, 26, 25, 19, 17, 16, 12, 1}},
@@ -75,7 +76,7 @@ std::vector<GroupMessage> one_of_each() {
           promise,
           Reject{6, 7, "c3", RejectReason::kNotReady, 40},
           Elected{6, "b2", false, largest_electorate(), 0, false, 8, 4, 5, true, true},
-          Wish{Wish::Kind::kForce, 77, "c3"},
+          Wish{Wish::Kind::kRemove, 77, "c3", true, true},
           WishResult{77, false, std::string(kReasonBytesMax, 'w')},
           BallotOver{8, "nobody", "c"},
           TellApplied{8},
@@ -88,7 +89,10 @@ std::vector<GroupMessage> one_of_each() {
           NewEra{largest_electorate(), UINT32_MAX},
           Saving{8, 300},
           AskReadLease{5, {8, 300}, true},
-          ReadLeaseAnswer{5, {8, 300}, true}};
+          ReadLeaseAnswer{5, {8, 300}, true},
+          Removals{UINT32_MAX,
+                   std::vector(Removals::kEntriesMax, Removal{std::string(kNameBytesMax, 'n'),
+                                                              UINT64_MAX, UINT64_MAX, true})}};
 }
 
 }  // namespace

@@ -263,6 +263,7 @@ void World::gossip() {
       facts.redis_loading = peer.redis.alive && peer.redis.loading && peer.redis.copying;
       facts.keeps_nothing = keeps_nothing;
       facts.boot = peer.boot;
+      facts.region = peer.settings.region;
       facts.epoch = peer.machine ? peer.machine->state().accepted : 0;
       facts.bootstrap_expect = peer.settings.bootstrap_expect;
       facts.impaired = impaired.contains(other);

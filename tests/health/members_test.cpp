@@ -4,10 +4,12 @@
 
 #include "conf/limits.h"
 #include "leadership_world.h"
+#include "member_changes.h"
 #include "tests/catch.h"
 
 namespace azimuth::members_test {
 
+using azimuth::test::change;
 using azimuth::test::three;
 using azimuth::test::Words;
 using azimuth::test::World;
@@ -16,32 +18,6 @@ namespace {
 
 constexpr auto kRemove = Wish::Kind::kRemove;
 constexpr auto kAdd = Wish::Kind::kAdd;
-
-// Asks as proxy/group does: again and again until there is an answer.
-WishResult change(World& world, const std::string& asked, Wish::Kind kind,
-                  const std::string& node) {
-  static std::uint64_t ids = 0;
-  const std::uint64_t id = ++ids;
-  WishResult last;
-  last.standing = WishStanding::kNotYet;
-  std::int64_t next = 0;
-  world.run_until(
-      [&] {
-        auto& results = world.node(asked).results;
-        const auto found = std::find_if(results.begin(), results.end(),
-                                        [&](const WishResult& each) { return each.id == id; });
-        if (found != results.end()) last = *found;
-        results.clear();
-        if (last.standing != WishStanding::kNotYet) return true;
-        if (world.now() >= next && world.node(asked).machine) {
-          next = world.now() + 200;
-          world.change_members(asked, kind, node, id);
-        }
-        return false;
-      },
-      12'000);
-  return last;
-}
 
 World& with(World& world, const Words& ids) {
   for (const std::string& id : ids)
@@ -383,26 +359,37 @@ TEST_CASE("I3: until a majority knows of a removal a quorum needs as many copies
   CHECK(world.machine("a1").view().quorum_copies == 2);
 }
 
-TEST_CASE("what is kept out is bounded, and the bound is said") {
+TEST_CASE("a missing member is removed at a node that knows it, though the leader does not") {
   World world;
-  Words ids = {"a1", "b2", "c3"};
-  three(world);
-  world.run(500);
-  for (std::size_t i = 0; i <= kRemovedMax; ++i) {
-    const std::string id = "m" + std::to_string(100 + i);
-    world.add(id);
-    world.node(id).settings.wants_vote = false;
-    world.start(id);
-    world.run(20);
-    const WishResult result = change(world, "a1", kRemove, id);
-    INFO(id << ": " << result.text);
-    CHECK(result.accepted == (i < kRemovedMax));
-    if (i == kRemovedMax) CHECK_THAT(result.text, Catch::Contains("azimuth member add"));
-    world.kill(id);
-  }
-  REQUIRE(change(world, "a1", kAdd, "m100").accepted);
-  REQUIRE(
-      world.run_until([&] { return electorate(world, "c3").removed.size() == kRemovedMax - 1; }));
+  test::three_and_a_reader(world);
+  world.kill("d4");
+  world.node("d4").boot = 0;  // gossip has dropped its record
+  world.kill("a1");
+  std::erase(world.node("a1").disk->members.with_redis, "d4");
+  world.start("a1");
+  REQUIRE(world.run_until_settled());
+  REQUIRE(world.leader() == "a1");
+  CHECK_THAT(change(world, "a1", kRemove, "d4").text, Catch::Contains("no member or witness"));
+  REQUIRE(change(world, "b2", kRemove, "d4").accepted);
+  CHECK(world.run_until([&] { return !world.machine("b2").core().remembers("d4"); }));
+}
+
+TEST_CASE("a member that has become a client node is not waited for") {
+  World world;
+  test::three_and_a_reader(world);
+  REQUIRE(world.machine("a1").core().remembers("d4"));
+  world.kill("d4");
+  world.node("d4").settings.has_redis = false;
+  world.start("d4");
+  CHECK(world.run_until([&] { return !world.machine("a1").core().remembers("d4"); }));
+}
+
+TEST_CASE("a dead replica is not said to replicate") {
+  World world;
+  test::three_and_a_reader(world);
+  REQUIRE(world.run_until([&] { return world.machine("a1").sources().size() == 3; }));
+  world.kill("d4");
+  CHECK(world.run_until([&] { return world.machine("a1").sources().size() == 2; }));
 }
 
 TEST_CASE("a witness is taken out, too") {

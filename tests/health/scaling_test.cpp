@@ -115,12 +115,18 @@ TEST_CASE("a StatefulSet of members without a vote shrinks too") {
   CHECK(due(1, living(2), view_of(3, "o-0"), "r") == Words{"-r-1"});
 }
 
-TEST_CASE("a full list of removed nodes forgets a pod that is gone") {
-  const std::string set(52, 'x');
-  GroupView view = view_of(0, pod_name(set, 0));
-  view.electorate.voters = {pod_name(set, 0), pod_name(set, 1)};
-  for (std::uint32_t i = 2; i < 7; ++i) view.electorate.removed.push_back(pod_name(set, i));
-  CHECK(due(1, living(6), view, set) == Words{"+" + pod_name(set, 6)});
+TEST_CASE("a surplus pod that only the saved state knows is removed, unless it is forgotten") {
+  const GroupView view = view_of(3, "o-0");
+  Scaling scaling = seeing(0, 3, view, {at(50), 3});
+  policy::Core core({}, {.members = {.with_redis = {"far", "o-1", "o-11", "o-2"}}}, at(0));
+  const auto wished = [&] {
+    scaling.on_members(core);
+    scaling.on_view(at(200), view);
+    return scaling.wish(at(10'000)).value_or(Wish{}).node;
+  };
+  CHECK(wished() == "o-11");
+  core.state.members.removals = {{"o-11", 1, 1, true}};
+  CHECK(wished().empty());
 }
 
 TEST_CASE("the primary changes members at once, and another pod when it has not") {

@@ -41,4 +41,26 @@ TEST_CASE("who was taken out is no member for the others, and says so of itself"
   CHECK(report.role == NodeRole::kRemoved);
 }
 
+TEST_CASE("a member without a vote is listed until it is removed, except at a client node") {
+  NodeRecord self, stopped;
+  self.id = "a1";
+  stopped.id = "f1";
+  stopped.status = NodeStatus::kLeft;
+  GroupView view;
+  view.electorate = {1, 3, {"a1", "b2"}, {"f3"}};
+  const std::vector<Fork> forks;
+  const std::vector<std::string> remembered{"b2", "f1", "f2", "f3"};
+  const auto absent = [&] {
+    NodeReport report;
+    describe({self, {&stopped}, view, {}, forks, remembered}, report);
+    std::string ids;
+    for (const MemberStatus& each : report.members) ids += each.alive ? "" : each.id + " ";
+    return ids;
+  };
+  CHECK(absent() == "b2 f1 f2 ");
+  self.member = self.wants_vote = false;
+  view.electorate = {};
+  CHECK(absent().empty());
+}
+
 }  // namespace azimuth::removed_member_test

@@ -175,6 +175,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(Saving{v.n(), v.n()});
   add(AskReadLease{v.n(), v.position(), v.flag()});
   add(ReadLeaseAnswer{v.n(), v.position(), v.flag()});
+  add(Removals{v.n(), {{v.text(), v.n(), v.n(), v.flag()}}});
   return all;
 }
 

@@ -19,7 +19,7 @@ ON_TOP = re.compile(r"proxy/(?:main\.cpp|cli\.h|cli\.cpp|control/[^/]+)")
 # Matches the consensus core and the files with the types that it builds on. These files may include each other, but no
 # other file of health/leadership or health/replication.
 CORE = re.compile(r"health/leadership/(?:consensus/"
-                  r"|(?:choice|era|group_state|leadership_messages|leadership_types|loaded_data)\.)")
+                  r"|(?:choice|era|group_state|leadership_messages|leadership_types|loaded_data|removals)\.)")
 # COMMANDS is the header whose methods change the consensus state, and only files that match FACADE may include it. All
 # other files get read-only access, through consensus_state.h.
 COMMANDS = "health/leadership/consensus/consensus.h"

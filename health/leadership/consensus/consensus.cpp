@@ -118,11 +118,22 @@ bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& 
   if (const auto* got = std::get_if<Elected>(&message)) on_elected(now, from, *got);
   if (const auto* got = std::get_if<BallotOver>(&message)) on_ballot_over(now, from, *got);
   if (const auto* got = std::get_if<Saving>(&message)) on_saving(now, from, *got);
+  if (const auto* got = std::get_if<Removals>(&message)) on_removals(now, from, *got);
   return true;
 }
 
 void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
   if (is_self(node)) return;
+  returned.erase(std::string(node));
+  if (is_forgotten(node)) {
+    if (facts.alive) returned.emplace(node, facts);
+  } else {
+    note_peer(now, node, facts);
+  }
+  settle(now);
+}
+
+void Consensus::note_peer(Instant now, std::string_view node, const PeerFacts& facts) {
   // Forget a dead node only if it has neither a Redis nor a vote.
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
@@ -131,6 +142,7 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     PeerFacts& known = peer.facts;
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back) peer.alive_since = now;
+    if (back || facts.has_state != known.has_state) tell_removals_from(now);
     // When a voter returns, retry the election sooner. The last ballot may have failed for lack of
     // that voter.
     if (back && state.electorate.has(node)) {
@@ -143,7 +155,6 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     known = facts;
     see(facts.epoch);
   }
-  settle(now);
 }
 
 void Consensus::on_redis(Instant now, const LocalRedis& facts) {
@@ -214,6 +225,7 @@ void Consensus::on_rest(Instant now) {
 void Consensus::lease_progress(Instant now) {
   last_now = now;
   if (is_pledged()) held_until_ = now + times.grant;
+  sort_out_forgotten(now);
   saving_progress(now);
   watch_intactness();
   note_rejoined();
@@ -227,6 +239,7 @@ void Consensus::lease_progress(Instant now) {
 
 void Consensus::election_progress(Instant now) {
   memory_progress(now);
+  tell_removals(now);
   ballot_progress(now);
   search_progress(now);
   bootstrap_progress(now);
@@ -363,6 +376,7 @@ Instant Consensus::next_wakeup() const {
   at(resume_by_);
   at(news.valid_until);
   at(next_era_news_);
+  at(telling_.next);
   at(saving_.tell_at);
   at(put_back.until);
   if (side_.claims_since != kNever && !lead) at(side_.next_claim);

@@ -105,6 +105,9 @@ class Consensus : private ConsensusState {
   // Puts the proposed electorate into effect. Returns false while too few voters have caught up.
   bool complete_change(Instant now);
   void withdraw_change() { change.reset(); }
+  // Call when this node has itself replaced the electorate `before`. `added` is the node that an
+  // operator has let in again, or empty. Any other name that has left the removed ones stays out.
+  void record_removals(Instant now, const Electorate& before, const std::string& added);
   void transfer(Instant now, const Transfer& plan);
   // Stops leading, and leaves the next election to the others.
   void stand_aside(Instant now, std::string_view reason);
@@ -283,6 +286,13 @@ class Consensus : private ConsensusState {
   AbsenceTimer absence_{settings.force_after};
   Instant next_bootstrap_{};
 
+  // --- when this node sends its record of removed nodes ---
+
+  struct Telling {
+    Instant next = kNever;
+    Duration pause{};
+  } telling_;
+
   // --- this node's state while a network split cuts it off from the majority ---
 
   struct Side {
@@ -298,6 +308,7 @@ class Consensus : private ConsensusState {
 
   void check_invariants() const;
   Peer* peer(std::string_view node);
+  void note_peer(Instant now, std::string_view node, const PeerFacts& facts);
   // Whether `from` is in another cluster of the same name. `founding` is its cluster's random id.
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
@@ -353,6 +364,13 @@ class Consensus : private ConsensusState {
   // majority has saved.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
+
+  // --- forgotten.cpp ---
+
+  void on_removals(Instant now, std::string_view from, const Removals& told);
+  void sort_out_forgotten(Instant now);
+  void tell_removals_from(Instant when);
+  void tell_removals(Instant now);
 
   // --- stakes.cpp ---
 

@@ -221,6 +221,9 @@ struct ConsensusState {
   Instant last_now;
   Instant resting_until;  // this node does not vote before this time
   std::map<std::string, Peer, std::less<>> peers;
+  // The running nodes for which is_forgotten() holds. They are not in `peers`, so they get no lease
+  // renewal and no vote, and no election hears them.
+  std::map<std::string, PeerFacts, std::less<>> returned;
   // Nodes known to be in another cluster of the same name.
   std::set<std::string, std::less<>> foreign;
   // The running members and witnesses that gossip refuses for their release. They look silent, but
@@ -288,6 +291,16 @@ struct ConsensusState {
   bool alive(std::string_view node) const { return is_self(node) || known_of(node).facts.alive; }
   bool has_redis(std::string_view node) const;              // false for an unknown node
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
+  // Whether an operator has removed `node`, and its name has since left the electorate to make
+  // room.
+  bool is_forgotten(std::string_view node) const;
+  bool is_out(std::string_view node) const {
+    return state.electorate.removes(node) || is_forgotten(node);
+  }
+  // Whether `node` is a member with a Redis that an election waits for, even if it has no vote.
+  bool remembers(std::string_view node) const {
+    return std::ranges::binary_search(state.members.with_redis, node);
+  }
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
   // The live members whose Redis is reading its data, this one included; sorted.

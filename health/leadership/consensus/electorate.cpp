@@ -235,11 +235,13 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;
-  for (const auto& [node, known] : peers) {
-    if (!known.facts.alive || !known.facts.has_state || known.facts.epoch >= own) continue;
+  const auto tell = [&](const std::string& node, const PeerFacts& facts) {
+    if (!facts.alive || !facts.has_state || facts.epoch >= own) return;
     send(node, NewEra{state.electorate, state.founding});
     next_era_news_ = now + times.renew;
-  }
+  };
+  for (const auto& [node, known] : peers) tell(node, known.facts);
+  for (const auto& [node, facts] : returned) tell(node, facts);
 }
 
 }  // namespace azimuth

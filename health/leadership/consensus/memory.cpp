@@ -21,7 +21,11 @@ void Consensus::memory_progress(Instant now) {
   std::uint32_t& saved = state.members.lease_ms;
   if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until))
     saved = static_cast<std::uint32_t>(times.lease.ms);
-  forget([&](const std::string& node) { return state.electorate.removes(node); });
+  forget([&](const std::string& node) {
+    const PeerFacts& its = known_of(node).facts;
+    const bool is_client_node = its.alive && !its.takes_part() && !state.electorate.has(node);
+    return is_client_node || is_out(node);
+  });
   for (const auto& [node, known] : peers) {
     const PeerFacts& its = known.facts;
     if (its.alive && (its.member ? its.has_state : its.wants_vote)) remember(node, its.member);

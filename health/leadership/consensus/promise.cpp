@@ -189,6 +189,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
 
 void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& prepare) {
   if (is_foreign(from, prepare.founding)) return;
+  // A promise would give a forgotten node an electorate that does not say that it is out. But if
+  // its electorate is the newer one, an operator may have added it again.
+  if (is_forgotten(from) && !prepare.electorate.newer_than(state.electorate)) return;
   see(prepare.epoch);
   if (!prepare.bootstrap) notice_put_back(now, from, prepare.electorate);
   // Ignore a ballot for an epoch number that is reserved for network splits. Only an older release

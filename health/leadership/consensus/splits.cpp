@@ -148,6 +148,7 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   }
   split.led = split.led && is_split_epoch(epoch) && is_self(leader);
   state.members.behind.clear();
+  tell_removals_from(last_now);
   state.accepted = epoch;
   state.leader = leader;
 }

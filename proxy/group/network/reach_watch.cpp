@@ -137,7 +137,8 @@ void ReachWatch::finish(Target& target, NodeAnswer answer) {
   target.answer = std::move(answer);
 }
 
-Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> unreached_by) const {
+Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> unreached_by,
+                              const std::vector<std::string>& non_voters) const {
   const NodeRecord& self = gossip_.self();
   NetworkSight sight{self.id, cluster_, self.boot, advertise_, advertise_is_local_};
   sight.unreached_by = std::move(unreached_by);
@@ -177,6 +178,11 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
     if (unknown && ticks_ > kReachAfterTicks && std::ranges::none_of(sight.others, answers)) {
       sight.unheard.push_back(voter);
     }
+  }
+  for (const std::string& member : non_voters) {
+    const bool is_reported = std::ranges::contains(sight.others, member, &NodeAnswer::id);
+    if (living(member) == nullptr && ticks_ > kReachAfterTicks && !is_reported)
+      sight.absent_non_voters.push_back(member);
   }
   Findings findings = network_findings(sight);
   std::erase_if(findings, [](const Finding& each) { return each.level == Finding::Level::kOk; });

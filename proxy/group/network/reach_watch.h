@@ -48,8 +48,10 @@ class ReachWatch {
   void close();
 
   // Returns the network warnings and problems that the probes have found. `unreached_by` lists the
-  // nodes that report that they cannot connect to this node.
-  Findings findings(const GroupView& view, std::vector<std::string> unreached_by) const;
+  // nodes that report that they cannot connect to this node. `non_voters` lists the members without
+  // a vote, running or not.
+  Findings findings(const GroupView& view, std::vector<std::string> unreached_by,
+                    const std::vector<std::string>& non_voters) const;
 
  private:
   struct Target {

@@ -44,6 +44,7 @@ void StatefulSet::poll(Instant now) {
 void StatefulSet::on_round(Instant now, Leadership& leadership) {
   if (closed_) return;
   leadership.on_pods(now, scaling_.count(now));
+  scaling_.on_members(leadership.core());
   scaling_.on_view(now, leadership.view());
   Findings findings = scaling_.findings(now);
   for (const Finding& each : findings) {
