@@ -44,8 +44,7 @@ Result<std::string> place_name(std::string_view bytes) {
   if (found.empty()) return Error{.message = "it is empty"};
   // The file may be binary, so the message shows non-ASCII bytes as '?'.
   std::string shown(found.substr(0, kQuotedInErrorBytesMax + 1));
-  std::replace_if(
-      shown.begin(), shown.end(), [](char c) { return (c & 0x80) != 0; }, '?');
+  std::replace_if(shown.begin(), shown.end(), [](char c) { return (c & 0x80) != 0; }, '?');
   return Error{.message = "it holds " + quoted_in_error(shown) +
                           ", which is not a valid name: 1 to " + std::to_string(kNameBytesMax) +
                           " letters (a to z), digits, dots, underscores and hyphens"};

@@ -57,7 +57,7 @@ class Memory {
   Entry get(const Name& name) const;
   void set(const Name& name, const Entry& entry);
   template <class T>
-  void set(const Name& name, T Entry::*field, const T& value) {
+  void set(const Name& name, T Entry::* field, const T& value) {
     Entry entry = get(name);
     entry.*field = value;
     set(name, entry);

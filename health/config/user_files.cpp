@@ -31,8 +31,7 @@ std::string add_password(FiledUser& user, const std::string& bytes, const Passwo
 
 std::string add_rules(FiledUser& user, const std::string& bytes, bool may_open) {
   std::string text = utf8_text(bytes);
-  std::ranges::replace_if(
-      text, [](char c) { return c == '\n' || c == '\r' || c == '\t'; }, ' ');
+  std::ranges::replace_if(text, [](char c) { return c == '\n' || c == '\r' || c == '\t'; }, ' ');
   for (const std::string& rule : split(text, ' ')) {
     if (std::ranges::any_of(rule, is_unprintable)) return "it has a control character";
     const std::string word = lower_case(rule);

@@ -116,7 +116,7 @@ Ids awaited(const Setup& setup) {
 
 // Returns `setup` with another value in one field, to find out whether that field causes a wait.
 template <typename T>
-Setup but(Setup setup, T Setup::*field, std::type_identity_t<T> value) {
+Setup but(Setup setup, T Setup::* field, std::type_identity_t<T> value) {
   setup.*field = std::move(value);
   return setup;
 }

@@ -54,7 +54,7 @@ class TunnelBoard {
   }
 
  private:
-  std::uint64_t backlog(std::atomic<std::uint64_t> Row::*until_ms, std::uint64_t now_ms) const {
+  std::uint64_t backlog(std::atomic<std::uint64_t> Row::* until_ms, std::uint64_t now_ms) const {
     std::uint64_t least = UINT64_MAX;
     for (const Row& row : rows_) {
       if (now_ms < (row.*until_ms).load()) least = std::min(least, row.offset.load());

@@ -240,9 +240,8 @@ void add_takeover(Commands& commands) {
   command.flag("--keep-source", "Leave the source writable", terms.keep_source);
   command.flag("--without-source", "The source is lost; so are writes that were not copied",
                terms.without_source);
-  ask_node(command, [&](const std::string& address) {
-    return take_over({"takeover", address}, terms);
-  });
+  ask_node(command,
+           [&](const std::string& address) { return take_over({"takeover", address}, terms); });
 }
 
 }  // namespace

@@ -25,7 +25,7 @@ namespace fs = std::filesystem;
 constexpr const char* kWrapFolderPrefix = ".azimuth-";
 
 bool is_own_folder(const fs::path& path) {
-  struct stat facts {};
+  struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0 && S_ISDIR(facts.st_mode) &&
          facts.st_uid == ::geteuid();
 }

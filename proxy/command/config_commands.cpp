@@ -120,9 +120,8 @@ void commit(Worker& worker, const config::Change& change, const ChangeVerdict& p
     return ask_leader(worker, {ConfigStep::kCommit, change, prepared.leader, prepared.generation},
                       patience(worker), then);
   }
-  worker.post([then](Worker&) {
-    then({ChangeVerdict::Kind::kUncertain, "the primary has moved"});
-  });
+  worker.post(
+      [then](Worker&) { then({ChangeVerdict::Kind::kUncertain, "the primary has moved"}); });
 }
 
 // Sends the client's command to Redis. The reply goes first to `on_reply`, and then to `then`.

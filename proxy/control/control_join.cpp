@@ -32,7 +32,7 @@ std::string Control::answer_join(std::string_view bytes) const {
   const std::string recorded = group_->config().record().text_of({config::Kind::kPassword, {}});
   joining::Answer answer = answer_to(*question, *settings_, recorded == settings_->redis->password);
   if (answer.withheld) return encode(answer);
-  struct stat link {};
+  struct stat link{};
   answer.daily_backups = ::lstat(kEnabledBackupTimer, &link) == 0;
   for (const SettingChange& each : awaits_restart_) answer.awaits_restart.push_back(each.key);
   return encode(answer);

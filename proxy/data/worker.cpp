@@ -30,9 +30,7 @@ void Worker::add_listener(int fd, size_t index, std::unique_ptr<Front> front) {
   listener.acceptor.open(
       loop(), fd,
       [this, &listener, index](int accepted) { clients_.admit(accepted, index, *listener.front); },
-      [](int error) {
-        log_warning("accept_failed", {{"reason", std::strerror(-error)}});
-      });
+      [](int error) { log_warning("accept_failed", {{"reason", std::strerror(-error)}}); });
 }
 
 void Worker::run(IoRing* ring) {

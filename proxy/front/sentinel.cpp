@@ -308,7 +308,7 @@ class SentinelFront final : public Front {
 
   // Sends "<before>NAME <between>HOST PORT" for each master name, with the address of `node`.
   void publish(const char* channel, std::string_view before, std::string_view between,
-               SentinelView::Node SentinelView::*node) {
+               SentinelView::Node SentinelView::* node) {
     worker_.clients().for_each([&](Client& client) {
       if (client.front != this || !session_of(client).subscribed()) return;
       const SentinelView view = sentinel_view(worker_, client);

@@ -40,7 +40,7 @@ float p99_us(const Reading::Buckets& buckets) {
 }
 
 // How fast one counter grew, per second.
-float rate_between(const Reading& before, const Reading& after, uint64_t Reading::*counter) {
+float rate_between(const Reading& before, const Reading& after, uint64_t Reading::* counter) {
   return static_cast<float>(after.*counter - before.*counter) / seconds_between(before, after);
 }
 

@@ -38,7 +38,7 @@ struct Load {
 
 struct Figure {
   const char* name;
-  float Load::*field;
+  float Load::* field;
   bool adds_up;
 };
 // The order of these rows is part of the wire format, so only append.

@@ -39,8 +39,7 @@ bool continues_character(char c) { return (static_cast<unsigned char>(c) & 0xC0U
 // or take two columns.
 std::string tamed(std::string text) {
   std::erase_if(text, continues_character);
-  std::replace_if(
-      text.begin(), text.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
+  std::replace_if(text.begin(), text.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
   return text;
 }
 std::string text_at(const json& item, const char* key) { return tamed(item.value(key, "")); }

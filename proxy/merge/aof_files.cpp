@@ -112,7 +112,7 @@ bool AofLook::add_parts(JoinedFiles& files, const std::string& name) {
     errno = EIO;
     return false;
   }
-  struct stat facts {};
+  struct stat facts{};
   for (const std::string& each : aof_files_in(text, "b")) {
     if (!measure(folder / each, facts)) return false;
     sizes_.found_base += static_cast<std::uint64_t>(facts.st_size);

@@ -40,7 +40,7 @@ Settlement mark_named(std::string_view detail) {
 class AsOwnerOf {
  public:
   explicit AsOwnerOf(const std::filesystem::path& file) {
-    struct stat status {};
+    struct stat status{};
     if (::stat(file.c_str(), &status) != 0 || ::seteuid(status.st_uid) != 0)
       cannot("act as the owner of", file);
   }

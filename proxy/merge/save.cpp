@@ -169,9 +169,8 @@ class Saver {
       if (header.history.empty() || split_.shared_replid.empty()) return;
       // No client wrote anything after the histories diverged. Report a finished merge anyway.
       // Otherwise client sessions that have read from this Redis would be told that data was lost.
-      return progress_.update([&](MergeReport& report) {
-        report.merged = {header.history, loser_.successor};
-      });
+      return progress_.update(
+          [&](MergeReport& report) { report.merged = {header.history, loser_.successor}; });
     }
     announce(total);
     TailWriter file(data_dir_, header);

@@ -27,7 +27,7 @@ bool is_listed_read_only(dev_t device) {
 }  // namespace
 
 bool is_mounted_secret(int fd, dev_t device) {
-  struct statfs mount {};
+  struct statfs mount{};
   if (::fstatfs(fd, &mount) != 0) return false;
   if (mount.f_type == V9FS_MAGIC) return is_listed_read_only(device);
   return (mount.f_type == TMPFS_MAGIC || mount.f_type == RAMFS_MAGIC) &&

@@ -98,7 +98,7 @@ Result<std::string> read_small_file(const std::string& path, bool secret) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (fd < 0) return fault("cannot be opened: ");
   const OwnedFd closed(fd);
-  struct stat info {};
+  struct stat info{};
   if (::fstat(fd, &info) != 0) return fault("cannot be looked at: ");
   if (!S_ISREG(info.st_mode)) return bad("is no file");
   if (secret && (info.st_mode & 07U) != 0 && !is_mounted_secret(fd, info.st_dev)) {

@@ -25,7 +25,7 @@ constexpr std::string_view kSampleHead = "# The settings of azimuth.service.";
 constexpr const char* kSampleSuffix = ".sample";
 
 bool is_there(const std::string& path) {
-  struct stat facts {};
+  struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0;
 }
 

@@ -281,8 +281,7 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
     if (!wanted.login.username.empty()) throw Mistake("--user is for an existing Redis");
     if (!wanted.login.password.empty()) return own_redis(wanted.login);
     std::string password = to_base64(random_bytes(18));
-    std::ranges::replace_if(
-        password, [](char c) { return c == '+' || c == '/'; }, 'x');
+    std::ranges::replace_if(password, [](char c) { return c == '+' || c == '/'; }, 'x');
     return own_redis({{}, password});
   }
   if (found->is_replica()) {

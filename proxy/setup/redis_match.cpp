@@ -65,7 +65,7 @@ void warn_of(const config::Differences& all) {
 // Whether the module at `path` is safe to load. The path comes from another machine, so make sure
 // that no other local user has planted the file.
 bool is_trusted(const std::string& path) {
-  struct stat file {};
+  struct stat file{};
   return path.starts_with('/') && ::stat(path.c_str(), &file) == 0 &&
          (file.st_mode & S_IWOTH) == 0 && (file.st_uid == 0 || file.st_uid == ::geteuid());
 }

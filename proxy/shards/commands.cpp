@@ -107,9 +107,8 @@ bool reads_from_now(std::span<const std::string_view> ids) {
 bool caps_all_streams(const Command& command) {
   if (command.row.handling != Handling::kBlockingIfAsked || command.keys.size() < 2) return false;
   const auto options = command.args.first(command.args.size() - 2 * command.keys.size());
-  return std::ranges::any_of(options, [](std::string_view word) {
-    return is_any_word(word, {"maxcount", "maxsize"});
-  });
+  return std::ranges::any_of(
+      options, [](std::string_view word) { return is_any_word(word, {"maxcount", "maxsize"}); });
 }
 
 // Returns the function that combines the replies if the command is split by key, or null if the

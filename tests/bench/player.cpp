@@ -116,7 +116,7 @@ class Player {
   explicit Player(int64_t run_us) : end_us_(now_us() + run_us), measured_us_(run_us * 3 / 4) {}
 
   void play(std::vector<Client>& clients) {
-    for (int64_t index = 0; Client & client : clients) {
+    for (int64_t index = 0; Client& client : clients) {
       client.due_us = now_us() + client.period_us * index++ / std::ssize(clients);
       begin_step(client);
     }

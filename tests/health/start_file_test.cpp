@@ -22,7 +22,7 @@ constexpr Time at(std::int64_t second, std::int64_t ns = 0) { return second * kS
 
 std::vector<StartFacts> all_facts() {
   std::vector<StartFacts> all(1);
-  const auto vary = [&all]<typename T>(T StartFacts::*field, const std::vector<T>& values) {
+  const auto vary = [&all]<typename T>(T StartFacts::* field, const std::vector<T>& values) {
     std::vector<StartFacts> more;
     for (StartFacts facts : all) {
       for (const T& value : values) {

@@ -574,12 +574,10 @@ TEST_CASE("the history's datagrams, file and facts keep their bytes") {
   pin_fact([](Values v) { return history::Unresolved{v.text(), {v.n(), v.n()}}; });
   pin_fact([&](Values v) { return history::Held{term(v), v.flag(), {{v.n(), v.n(), v.n()}}}; });
   pin_fact([&](Values v) { return history::QuorumOnly{term(v)}; });
-  pin_fact([](Values v) {
-    return history::AofRead{v.text(), v.text(), v.flag(), v.flag(), v.text()};
-  });
-  pin_fact([](Values v) {
-    return history::ValueChanged{v.n(), v.n(), v.text(), v.text(), v.text()};
-  });
+  pin_fact(
+      [](Values v) { return history::AofRead{v.text(), v.text(), v.flag(), v.flag(), v.text()}; });
+  pin_fact(
+      [](Values v) { return history::ValueChanged{v.n(), v.n(), v.text(), v.text(), v.text()}; });
 }
 
 TEST_CASE("the frames and notes of a link keep their bytes") {

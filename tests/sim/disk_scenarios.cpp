@@ -298,8 +298,7 @@ void silent_one_is_heard_again(Stage& stage) {
   world.network.heal();
   stage.part(cast->leader, cast->others[1]);
   const std::uint64_t acked = world.checker.quorum_acked();
-  stage.wait_for(
-      seconds_of(1), [&] { return world.checker.quorum_acked() > acked; }, us(20));
+  stage.wait_for(seconds_of(1), [&] { return world.checker.quorum_acked() > acked; }, us(20));
   stage.faults.crash_node(cast->others[0], seconds_of(5));
   stage.faults.crash_machine(cast->leader, ms(100), false);
   world.network.heal();

@@ -262,8 +262,7 @@ void slow_saves_cost_no_lease(Stage& stage) {
   const auto cast = settled_cast(stage);
   if (!cast) return;
   const auto keeps_lease = [&](Time how_long) {
-    if (stage.wait_for(
-            how_long, [&] { return world.leader() != cast->leader; }, ms(5)))
+    if (stage.wait_for(how_long, [&] { return world.leader() != cast->leader; }, ms(5)))
       world.fail(cast->leader, "liveness", "a slow save has cost its lease");
   };
   slow_all_disks(stage, kSlowestSync);

@@ -30,9 +30,8 @@ void Leaver::ask(std::uint64_t id) {
   };
   Node& node = world_.node(machine_);
   if (!node.paused())
-    node.tell([=](Group& group) {
-      group.ask_to_leave({leave::Question::Kind::kWish, {id}}, take);
-    });
+    node.tell(
+        [=](Group& group) { group.ask_to_leave({leave::Question::Kind::kWish, {id}}, take); });
   world_.scheduler.after(ms(50), [this, id] { ask(id); });
 }
 

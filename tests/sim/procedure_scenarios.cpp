@@ -62,8 +62,7 @@ void users_change_at_takeover(Stage& stage) {
     const auto first = await_leader_after(stage, 0);
     if (!first) return;
     stage.faults.crash_node(*first, ms(10));
-    if (!stage.wait_for(
-            seconds_of(10), [&] { return world.leader().has_value(); }, us(100)))
+    if (!stage.wait_for(seconds_of(10), [&] { return world.leader().has_value(); }, us(100)))
       return;
     const config::Name user{config::Kind::kUser, "app"};
     world.operators.set((*first + 1) % 3, user);

@@ -48,8 +48,7 @@ class ScriptedClient {
 
   // Waits until azimuth has read all that was sent.
   void await_read() {
-    simulation_.wait_for(
-        seconds_of(1), [this] { return socket_->is_read(); }, us(5));
+    simulation_.wait_for(seconds_of(1), [this] { return socket_->is_read(); }, us(5));
   }
 
   // Waits up to `within` for all outstanding replies. Returns the bytes of the replies that have

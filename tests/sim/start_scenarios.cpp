@@ -209,8 +209,7 @@ void aof_comes_late(Stage& stage) {
   insist(stage, world.server(late).redis()->parked(), late, "does not wait for its AOF");
   stage.pass(seconds_of(4));
   insist(stage, world.server(late).redis()->linked(), late, "waits for its AOF without end");
-  stage.wait_for(
-      seconds_of(5), [&] { return world.server(late).disk().appends(); }, ms(1));
+  stage.wait_for(seconds_of(5), [&] { return world.server(late).disk().appends(); }, ms(1));
   stage.faults.kill_redis(late, ms(10));
   stage.pass(ms(20));
   insist(stage, world.server(late).is_aof_on(), late, "has not loaded its AOF");

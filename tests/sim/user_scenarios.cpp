@@ -16,8 +16,7 @@ constexpr Time kNoticedWithin = seconds_of(3);
 config::Name user_named(const char* name) { return {config::Kind::kUser, name}; }
 
 bool answered(Stage& stage, Time within = kAlikeWithin) {
-  return stage.wait_for(
-      within, [&] { return stage.world.operators.idle(); }, ms(1));
+  return stage.wait_for(within, [&] { return stage.world.operators.idle(); }, ms(1));
 }
 
 std::vector<std::size_t> replicas_of(Stage& stage, const Stage::Cast& cast) {

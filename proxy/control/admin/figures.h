@@ -12,14 +12,14 @@
 namespace azimuth {
 
 template <class Metric>  // Counter or Gauge
-int64_t total_of(WorkerMetricsView workers, Metric WorkerMetrics::*metric) {
+int64_t total_of(WorkerMetricsView workers, Metric WorkerMetrics::* metric) {
   int64_t sum = 0;
   for (const WorkerMetrics* worker : workers) sum += static_cast<int64_t>((worker->*metric).get());
   return sum;
 }
 
 template <size_t N>
-auto total_of(WorkerMetricsView workers, std::array<Counter, N> WorkerMetrics::*counters) {
+auto total_of(WorkerMetricsView workers, std::array<Counter, N> WorkerMetrics::* counters) {
   std::array<uint64_t, N> sums{};
   for (const WorkerMetrics* worker : workers) {
     for (size_t i = 0; i < N; ++i) sums[i] += (worker->*counters)[i].get();
@@ -37,7 +37,7 @@ struct HistogramTotal {
   }
 };
 
-inline HistogramTotal total_of(WorkerMetricsView workers, Histogram WorkerMetrics::*histogram) {
+inline HistogramTotal total_of(WorkerMetricsView workers, Histogram WorkerMetrics::* histogram) {
   HistogramTotal sum;
   for (const WorkerMetrics* worker : workers) sum.add(worker->*histogram);
   return sum;

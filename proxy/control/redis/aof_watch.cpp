@@ -31,7 +31,7 @@ AofReader reader_of(const std::string& dir) {
 
 // /etc/group is read directly, since the static binary has no name service switch.
 std::string packaged_group_of(const std::string& dir) {
-  struct stat facts {};
+  struct stat facts{};
   constexpr mode_t kRights = S_IRGRP | S_IXGRP;
   if (::stat(dir.c_str(), &facts) != 0 || (facts.st_mode & kRights) != kRights) return "";
   const std::unique_ptr<FILE, int (*)(FILE*)> all(std::fopen("/etc/group", "re"), std::fclose);

@@ -51,7 +51,7 @@ bool read_start(const fs::path& path, std::size_t bytes_max, std::string& text) 
 // file systems, which also refuse leases for other reasons.
 Outcome check_no_writer(const fs::path& path) {
   const OwnedFd file(::open(path.c_str(), O_RDONLY | kDataFileFlags));
-  struct statfs disk {};
+  struct statfs disk{};
   if (::fstatfs(file.fd, &disk) != 0) return Done{};
   const auto kind = static_cast<std::uint32_t>(disk.f_type);
   if (kind == NFS_SUPER_MAGIC || kind == CIFS_SUPER_MAGIC || kind == SMB2_SUPER_MAGIC)
@@ -68,7 +68,7 @@ Result<std::uint64_t> trim_file(const fs::path& path, bool drops_writes,
                                 std::vector<TrimmedFile>& trimmed) {
   if (Outcome unused = check_no_writer(path); !unused.ok()) return unused.error();
   const OwnedFd file(::open(path.c_str(), O_RDWR | O_NOFOLLOW | kDataFileFlags));
-  struct stat found {};
+  struct stat found{};
   if (file.fd < 0 || ::fstat(file.fd, &found) != 0) return repair_fault("open", path);
   const ReadAt read = [&file](std::uint64_t offset, std::size_t wanted) {
     std::string block;
@@ -116,8 +116,8 @@ Outcome check_movable(const DataPaths& data) {
       return system_fault(printable(file.string()) + " belongs to another server");
   }
   for (const fs::path& path : paths_to_move(data)) {
-    struct stat own {};
-    struct stat parent {};
+    struct stat own{};
+    struct stat parent{};
     if (::lstat(path.c_str(), &own) != 0 || ::stat(path.parent_path().c_str(), &parent) != 0)
       return repair_fault("find", path);
     if (S_ISLNK(own.st_mode) || (S_ISDIR(own.st_mode) && own.st_dev != parent.st_dev))
@@ -131,7 +131,7 @@ fs::path aside_path(const RedisConf& conf, std::size_t index) {
 }
 
 AsideFolder look_at_aside(const fs::path& folder, const std::vector<fs::path>& paths) {
-  struct stat found {};
+  struct stat found{};
   if (::stat(folder.c_str(), &found) != 0) return {};
   const auto is_there = [&](const fs::path& each) {
     return ::access((folder / each.filename()).c_str(), F_OK) == 0 || errno != ENOENT;
@@ -245,7 +245,7 @@ Result<StartFacts> pod_facts(const RedisConf& conf, const PodFiles& pod) {
 // Fails for a damaged snapshot, which would replace an AOF that Redis could still load.
 Outcome copy_snapshot(const fs::path& from, const fs::path& to) {
   const OwnedFd in(::open(from.c_str(), O_RDONLY | kDataFileFlags));
-  struct stat found {};
+  struct stat found{};
   if (in.fd < 0 || ::fstat(in.fd, &found) != 0) return repair_fault("read", from);
   const OwnedFd out(
       ::open(to.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, found.st_mode & 0777U));

@@ -31,7 +31,7 @@ constexpr off_t kHashedEndBytes = off_t{1} << 20;
 // Returns 0 for a file that is missing, empty or unreadable.
 std::uint64_t hash_of_end(const std::filesystem::path& path) {
   const OwnedFd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-  struct stat found {};
+  struct stat found{};
   std::string end;
   if (::fstat(file.fd, &found) != 0 || found.st_size == 0 ||
       ::lseek(file.fd, std::max<off_t>(found.st_size - kHashedEndBytes, 0), SEEK_SET) < 0 ||

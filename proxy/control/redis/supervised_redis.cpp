@@ -326,7 +326,7 @@ Outcome SupervisedRedis::spawn() {
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
   if (parked_) words.insert(words.end(), kParkedOption.begin(), kParkedOption.end());
   last_lines_.clear();
-  struct stat log {};
+  struct stat log{};
   logged_ = ::stat(log_file(conf_).c_str(), &log) == 0 ? log.st_size : 0;
   Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});
   if (started.ok()) {

@@ -49,7 +49,7 @@ std::string signature_of(const WatchedSecret& secret) {
     ((signature += std::to_string(numbers) + " "), ...);
   };
   for (const std::string& path : secret.paths) {
-    struct stat info {};
+    struct stat info{};
     if (::stat(path.c_str(), &info) != 0) add(errno);
     add(info.st_dev, info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
   }

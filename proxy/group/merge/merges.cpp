@@ -467,9 +467,8 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   if (!sight.redis.pilot().facts().master) {
     // Leave time for the promotion to show in Redis's reported state.
     retry_at_ = sight.now + kPromotionShowsAfter;
-    start(Job::kPromote, sight, [loser] {
-      merge::Redis(loser.server).ask({"REPLICAOF", "NO", "ONE"});
-    });
+    start(Job::kPromote, sight,
+          [loser] { merge::Redis(loser.server).ask({"REPLICAOF", "NO", "ONE"}); });
   } else if (rejoin_.given_up != kNever) {
     start(Job::kSnapshot, sight, [this, loser, why = rejoin_.why] {
       merge::keep_snapshot(loser, data_dir_, why, progress_);
