@@ -60,6 +60,7 @@ class BlockRef {
     return *this;
   }
   ~BlockRef() {
+    // NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the analyzer loses track of the count
     if (block_ != nullptr && --block_->refs == 0) std::free(block_);
   }
   Block* get() const { return block_; }
