@@ -502,6 +502,9 @@ bool Leadership::members_progress(Instant now) {
 
 void Leadership::keep_out_returned(Instant now) {
   if (core_.change || !core_.may_propose()) return;
+  // A new leader may have missed a `member add`, and listing the node would undo that for good. So
+  // wait until the followers have sent their records twice.
+  if (now < core_.lead->since + core_.times.lease + core_.times.grace) return;
   std::optional<Electorate> next = policy::with_returned_node(core_);
   if (!next) return;
   propose(now, std::move(*next));

@@ -68,6 +68,12 @@ std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, c
     const std::optional<std::uint32_t> ordinal = pod_ordinal(set, node);
     if (ordinal && *ordinal < answer.replicas) due.push_back({Wish::Kind::kAdd, 0, node});
   }
+  // Add a forgotten pod before it starts. Otherwise the leader would first list it as removed, and
+  // a pod with a new volume would then need an election to get its vote.
+  for (const auto& [ordinal, life] : pods) {
+    if (life.is_forgotten && ordinal < answer.replicas)
+      due.push_back({Wish::Kind::kAdd, 0, pod_name(set, ordinal)});
+  }
   for (const std::string& node : pods_to_remove(set, answer, pods, view))
     due.push_back({Wish::Kind::kRemove, 0, node});
   return due;
@@ -92,6 +98,13 @@ void Scaling::on_node(Instant now, std::string_view node, std::uint64_t boot, bo
 }
 
 void Scaling::on_members(const policy::Core& core) {
+  // A pod that is added again is no member until it has run, so it must not stay in `pods_`.
+  std::erase_if(pods_,
+                [](const auto& pod) { return pod.second.is_forgotten && !pod.second.alive; });
+  for (const Removal& entry : core.state.members.removals) {
+    const std::optional<std::uint32_t> ordinal = pod_ordinal(set_, entry.node);
+    if (ordinal && core.is_forgotten(entry.node)) pods_.try_emplace(*ordinal);
+  }
   for (const std::string& node : core.state.members.with_redis)
     if (const auto ordinal = pod_ordinal(set_, node)) pods_.try_emplace(*ordinal);
   for (auto& [ordinal, life] : pods_)

@@ -159,6 +159,29 @@ TEST_CASE("a forgotten name that an operator has added may join under any leader
   CHECK(world.run_until([&] { return core_of(world, long_name(0)).in_sync(); }));
 }
 
+TEST_CASE("a new leader that has missed an addition and one datagram does not undo it") {
+  World world;
+  test::three(world);
+  retire(world, 0, kLongNamesMax + 1);
+  const std::string id = long_name(0);
+  world.kill("c3");
+  REQUIRE(change(world, "a1", kAdd, id).accepted);
+  world.start(id);
+  REQUIRE(world.run_until([&] { return core_of(world, id).in_sync(); }));
+  world.filter = [](const std::string&, const std::string& to, const GroupMessage& message) {
+    return to != "c3" || !std::holds_alternative<Removals>(message);
+  };
+  world.start("c3");
+  REQUIRE(world.run_until([&] { return world.switch_over("a1", "c3").ok(); }));
+  REQUIRE(world.run_until([&] { return world.leader() == "c3"; }));
+  world.run(300);
+  REQUIRE(core_of(world, "c3").returned.contains(id));
+  world.filter = {};
+  world.run(3000);
+  CHECK_FALSE(core_of(world, "c3").is_out(id));
+  CHECK(core_of(world, id).in_sync());
+}
+
 TEST_CASE("I5: a forgotten voter does not win against members that have lost their data") {
   World world;
   test::three(world);

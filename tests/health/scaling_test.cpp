@@ -118,7 +118,8 @@ TEST_CASE("a StatefulSet of members without a vote shrinks too") {
 TEST_CASE("a surplus pod that only the saved state knows is removed, unless it is forgotten") {
   const GroupView view = view_of(3, "o-0");
   Scaling scaling = seeing(0, 3, view, {at(50), 3});
-  policy::Core core({}, {.members = {.with_redis = {"far", "o-1", "o-11", "o-2"}}}, at(0));
+  policy::Core core({}, {}, at(0));
+  core.state.members.with_redis = {"far", "o-1", "o-11", "o-2"};
   const auto wished = [&] {
     scaling.on_members(core);
     scaling.on_view(at(200), view);
@@ -127,6 +128,24 @@ TEST_CASE("a surplus pod that only the saved state knows is removed, unless it i
   CHECK(wished() == "o-11");
   core.state.members.removals = {{"o-11", 1, 1, true}};
   CHECK(wished().empty());
+}
+
+TEST_CASE("a forgotten pod is added before it starts, and needs no removal if it never does") {
+  GroupView view = view_of(3, "o-0");
+  view.leading = true;
+  Scaling scaling = seeing(0, 3, view, {at(50), 4});
+  policy::Core core({}, {}, at(0));
+  core.state.members.removals = {{"o-3", 1, 1, true}, {"o-4", 1, 2, true}};
+  const auto wished = [&] {
+    scaling.on_members(core);
+    scaling.on_view(at(200), view);
+    return scaling.wish(at(10'000)).value_or(Wish{});
+  };
+  CHECK(wished() == Wish{Wish::Kind::kAdd, 0, "o-3"});
+  note_removal(core.state.members.removals, {"o-3", 1, 3, false});
+  CHECK(wished().node.empty());
+  scaling.on_answer({at(150), 3});
+  CHECK(wished().node.empty());
 }
 
 TEST_CASE("the primary changes members at once, and another pod when it has not") {

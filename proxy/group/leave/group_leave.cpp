@@ -94,7 +94,7 @@ leave::Sight Group::leave_sight() const {
     if (asked && each->founding != gossip_.self().founding) continue;
     std::erase(unseen, each->id);
     seen.others.push_back({each->id, each->lives(), each->member, asked,
-                           electorate.removes(each->id), each->has_left});
+                           leadership_.core().is_out(each->id), each->has_left});
   }
   for (std::string& id : unseen) seen.others.push_back({.id = std::move(id), .alive = false});
   return seen;
