@@ -133,9 +133,9 @@ azimuth_is_new_enough() {
 # azimuth_fetch NAME=VERSION FOLDER: gets a tool from conda-forge, and leaves its commands in FOLDER/commands.
 # conda-forge's libraries, which come with each tool, must not get into azimuth in place of the system's.
 azimuth_fetch() (
-  tool_home=$2 cpu=$(uname -m)
+  tool_home=$2 tool_cpu=$(uname -m)
   case $1 in
-    gcc=*) package=gxx_impl_linux-${cpu#x86_}=${1#*=} commands="c++ g++ cc gcc" ;;
+    gcc=*) package=gxx_impl_linux-${tool_cpu#x86_}=${1#*=} commands="c++ g++ cc gcc" ;;
     cmake=*) package=$1 commands="cmake cpack ctest" ;;
     nodejs=*) package=$1 commands="node npm npx" ;;
   esac
@@ -151,13 +151,13 @@ azimuth_fetch() (
     gcc=*)
       # The file `specs` would make every program load its libraries from conda-forge's. Programs that do not link
       # GCC's own libraries statically, such as the sanitized ones, get a folder with only those instead.
-      rm -rf lib/gcc/*/*/specs "$cpu-conda-linux-gnu/sysroot"
+      rm -rf lib/gcc/*/*/specs "$tool_cpu-conda-linux-gnu/sysroot"
       mkdir runtime && cp -P lib/libstdc++.so* lib/libgcc_s.so* lib/libatomic.so* lib/lib*san.so* runtime || exit
       for name in $commands; do
         cat >"unfinished/$name" <<TEXT
 #!/bin/sh
 case " \$* " in *" -static-libstdc++ "*) ;; *) export LD_RUN_PATH="$tool_home/runtime" ;; esac
-exec "$tool_home/bin/$cpu-conda-linux-gnu-$name" --sysroot=/ "\$@"
+exec "$tool_home/bin/$tool_cpu-conda-linux-gnu-$name" --sysroot=/ "\$@"
 TEXT
       done
       chmod +x unfinished/* ;;
