@@ -16,6 +16,11 @@
 namespace azimuth {
 namespace {
 
+// A comparison opens two connections, and every sidecar makes its own. So their rate must neither
+// grow with the cluster, nor stay high while a problem lasts.
+constexpr std::int64_t kSecondsPerReplica = 6;
+constexpr std::int64_t kProblemAgePerInterval = 10;
+
 // One server's replies to ReplicaUsers::questions().
 struct ServerUsers {
   explicit ServerUsers(std::span<const std::string> replies) {
@@ -131,16 +136,20 @@ void ReplicaUsers::on_replies(const Endpoint& server, std::span<const std::strin
     (server == replica.pair.replica ? comparison_->of_replica : comparison_->of_primary)
         .assign(replies.begin(), replies.end());
     if (!wanted().empty()) return;
-    replica.due = now + conclude(replica, *comparison_);
+    replica.due = now + conclude(replica, *comparison_, now);
   } else if (list.starts_with("-NOPERM") || lacks_command(list)) {
     replica.due = now + on_denied(replica, list.substr(1, list.find('\r') - 1));
   } else {
-    replica.due = now + kCompareEvery;
+    replica.due = now + usual_interval();
   }
   comparison_.reset();
 }
 
-Duration ReplicaUsers::conclude(Replica& replica, const Comparison& done) const {
+Duration ReplicaUsers::usual_interval() const {
+  return std::max(kCompareEvery, seconds(kSecondsPerReplica * std::ssize(replicas_)));
+}
+
+Duration ReplicaUsers::conclude(Replica& replica, const Comparison& done, Instant now) const {
   const ServerUsers own(done.of_replica), primary(done.of_primary);
   std::map<std::string, bool> found = differing_users(own, primary);
   for (const std::string& name : unshared_) found.erase(name);
@@ -162,16 +171,20 @@ Duration ReplicaUsers::conclude(Replica& replica, const Comparison& done) const 
                                            to_string(replica.pair.primary), confirmed);
     if (missed && electable) replica.finding->level = Finding::Level::kProblem;
   }
-  return (missed && electable) || confirmed.size() < found.size() ? kCompareSoon : kCompareEvery;
+  replica.problem_since = missed && electable ? earlier_of(replica.problem_since, now) : kNever;
+  if (confirmed.size() < found.size()) return kCompareSoon;
+  if (replica.problem_since == kNever) return usual_interval();
+  return std::clamp(milliseconds((now - replica.problem_since).ms / kProblemAgePerInterval),
+                    kCompareSoon, kCompareEvery);
 }
 
 // Only a replica that was gone is worth a warning. If any other has missed a change, the client was
 // told so.
-Duration ReplicaUsers::on_denied(Replica& replica, std::string_view error) {
+Duration ReplicaUsers::on_denied(Replica& replica, std::string_view error) const {
   replica.finding.reset();
   if (!replica.pair.returned || replica.was_alike) return kRest;
   replica.finding = replica_users_unknown(to_string(replica.pair.replica), error);
-  return kCompareEvery;
+  return usual_interval();
 }
 
 Findings ReplicaUsers::findings() const {

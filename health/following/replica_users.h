@@ -22,8 +22,9 @@ namespace azimuth {
 
 class ReplicaUsers {
  public:
+  // The usual interval for each replica. It grows with their number, beyond ten.
   static constexpr Duration kCompareEvery = seconds(60);
-  // The interval while a difference is unconfirmed, or is a problem.
+  // The interval while a difference is unconfirmed, or has just become a problem.
   static constexpr Duration kCompareSoon = seconds(2);
   // The interval after a server has denied ACL LIST, since each denial goes into its ACL LOG.
   static constexpr Duration kRest = seconds(3600);
@@ -53,6 +54,7 @@ class ReplicaUsers {
   struct Replica {
     Pair pair;
     Instant due = {};
+    Instant problem_since = kNever;
     bool was_alike = false;
     std::vector<std::string> differing = {};  // the users that differed in the last comparison
     std::optional<Finding> finding = {};
@@ -62,9 +64,10 @@ class ReplicaUsers {
     std::vector<std::string> of_replica = {}, of_primary = {};  // empty while awaited
   };
 
-  // Both return the time until the replica's next comparison.
-  Duration conclude(Replica& replica, const Comparison& done) const;
-  static Duration on_denied(Replica& replica, std::string_view error);
+  // These return the time until a replica's next comparison.
+  Duration usual_interval() const;
+  Duration conclude(Replica& replica, const Comparison& done, Instant now) const;
+  Duration on_denied(Replica& replica, std::string_view error) const;
 
   std::vector<std::string> unshared_;
   std::map<std::string, Replica> replicas_;  // by address

@@ -113,6 +113,33 @@ TEST_CASE("replica users: what counts as the same user") {
   CHECK(with("on #1 #2 ~* &* -@all +get +set") == kProblem);
 }
 
+TEST_CASE("replica users: neither a large cluster nor a lasting problem causes many comparisons") {
+  Compared site;
+  std::vector pairs = {site.pair};
+  SECTION("a large cluster") {
+    for (std::uint16_t port = 1; port < 100; ++port)
+      pairs.push_back({tcp_endpoint("10.0.0.3", port), site.pair.primary});
+  }
+  SECTION("a lasting problem") {
+    site.replica.users.emplace_back("user leaver on #2 ~* +@all");
+    site.primary.deletions = 1;
+  }
+  constexpr int kSeconds = 1200;
+  int comparisons = 0;
+  for (int second = 0; second < kSeconds; ++second) {
+    site.now = site.now + seconds(1);
+    site.users.on_tick(pairs, site.now);
+    const std::vector<Endpoint> asked = site.users.wanted();
+    for (const Endpoint& each : asked) {
+      const Server& server = each == site.pair.primary ? site.primary : site.replica;
+      site.users.on_replies(each, server.replies(), site.now);
+    }
+    if (!asked.empty()) ++comparisons;
+  }
+  CHECK(comparisons >= kSeconds / 60);
+  CHECK(comparisons <= kSeconds / 5);
+}
+
 TEST_CASE("replica users: a server that refuses ACL LIST") {
   Compared site;
   site.primary.error = GENERATE("-NOPERM no\r\n", "-ERR unknown command 'ACL'\r\n");
