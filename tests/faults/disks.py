@@ -200,9 +200,13 @@ def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> Non
     """Waits until each node's append-only file has a checkpoint that covers the primary's current offset."""
     before = checkpoint_of(primary)
     with primary.redis.connect() as client:
-        # An idle primary writes no checkpoint, so advance its replication offset with a PUBLISH.
-        offset = client.pipeline(["PUBLISH", "nobody", ""], ["ROLE"])[1][1]
-    goal = wait_until(lambda: (at := checkpoint_of(primary)) > before and at[1] >= offset and at, what="a checkpoint")
+        # An idle primary writes no checkpoint. Messages cause one after 256 KiB, and change no data.
+        offset = client.pipeline(["PUBLISH", "nobody", "." * 256 * 1024], ["ROLE"])[1][1]
+
+        def next_checkpoint() -> tuple[int, int] | None:
+            client.cmd("PUBLISH", "nobody", "")
+            return at if (at := checkpoint_of(primary)) > before and at[1] >= offset else None
+        goal = wait_until(next_checkpoint, what="a checkpoint")
 
     def has_it(node: ClusterNode) -> bool:
         return (checkpoint_of(node) >= goal and "checkpoints_from" in members_file(node)
