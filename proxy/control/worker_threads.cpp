@@ -21,7 +21,8 @@ Outcome WorkerThreads::open(std::size_t count) {
     for (std::size_t i = 0; i < count; ++i) {
       threads_.emplace_back([this, i] {
         pthread_setname_np(pthread_self(), ("worker-" + std::to_string(i)).c_str());
-        gate_.wait();
+        gate_.lock();
+        gate_.unlock();
         if (work_) work_(i);
       });
     }
@@ -34,12 +35,11 @@ Outcome WorkerThreads::open(std::size_t count) {
 
 void WorkerThreads::run(std::function<void(std::size_t)> work) {
   work_ = std::move(work);
-  released_ = true;
-  gate_.count_down();
+  closed_.unlock();
 }
 
 void WorkerThreads::join() {
-  if (!released_) run(nullptr);
+  if (closed_) run(nullptr);
   for (std::thread& each : threads_) each.join();
   threads_.clear();
 }

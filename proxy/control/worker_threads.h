@@ -4,7 +4,7 @@
 
 #include <cstddef>
 #include <functional>
-#include <latch>
+#include <mutex>
 #include <thread>
 #include <vector>
 
@@ -28,8 +28,9 @@ class WorkerThreads {
 
  private:
   std::function<void(std::size_t)> work_;
-  std::latch gate_{1};
-  bool released_ = false;  // `gate_` has been counted down
+  // Locked until run(). ThreadSanitizer cannot see the waiting of a std::latch.
+  std::mutex gate_;
+  std::unique_lock<std::mutex> closed_{gate_};
   std::vector<std::thread> threads_;
 };
 
