@@ -254,6 +254,10 @@ void first_aofs_one_by_one(Stage& stage) {
   for (const std::size_t machine : {cast->leader, cast->others[0], cast->others[1]}) {
     if (!appending_cast(stage)) return;
     stage.world.starter(machine).add_aof();
+    // A real node waits for its successor's election, which stop_each() may cut short.
+    stage.world.node(machine).prepare_to_stop();
+    const auto another_leads = [&] { return stage.world.leader().value_or(machine) != machine; };
+    insist(stage, stage.wait_for(seconds_of(2), another_leads), machine, "does not hand over");
     stop_each(stage, {machine});
     stage.pass(stage.world.random.between(ms(10), seconds_of(2)));
     stage.world.start(machine);
