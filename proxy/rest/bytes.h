@@ -27,6 +27,7 @@ inline char* put_number(char* to, uint64_t number) {
   return to + 1;
 }
 
+// NOLINTBEGIN(clang-analyzer-core.NullPointerArithm): the three pointers are null only together
 class Bytes {
  public:
   size_t size() const { return static_cast<size_t>(end_ - data_.get()); }
@@ -74,5 +75,6 @@ class Bytes {
   char* end_ = nullptr;
   char* limit_ = nullptr;
 };
+// NOLINTEND(clang-analyzer-core.NullPointerArithm)
 
 }  // namespace azimuth::rest
