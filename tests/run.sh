@@ -67,5 +67,5 @@ budget=$((${AZIMUTH_TEST_JOBS:-$jobs} * 25 + 10))
 verdict=${PIPESTATUS[0]}
 
 awk -v cpu_file=$queue/cpu.txt -f tests/cmake/summary.awk $queue/Testing/Temporary/LastTest.log
-azimuth_say "$(grep -E 'tests passed, .* out of' $queue/run.log || echo failed), in $SECONDS s"
+azimuth_say "$(grep -E 'tests passed.* out of' $queue/run.log || echo failed), in $SECONDS s"
 exit "$verdict"
