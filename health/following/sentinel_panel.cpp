@@ -45,6 +45,15 @@ void add_address(std::vector<Endpoint>& list, const Endpoint& address) {
   if (list.size() < kDiscoveredMax) add_once(list, address);
 }
 
+// Returns at most kDiscoveredMax addresses, those that are up first. So one Sentinel's dead entries
+// cannot take the place of a living one that only another Sentinel knows.
+std::vector<Endpoint> living_first(std::vector<const SentinelReport::Server*> entries) {
+  std::ranges::stable_partition(entries, &SentinelReport::Server::up);
+  std::vector<Endpoint> addresses;
+  for (const SentinelReport::Server* each : entries) add_address(addresses, each->address);
+  return addresses;
+}
+
 struct SentinelEntry {
   std::string_view host, port, run_id, flags, config_epoch, down_after_ms, down_ms;
 };
@@ -292,41 +301,34 @@ bool SentinelPanel::carries(const SentinelReport& word, bool afresh) const {
 // --- discovery ---------------------------------------------------------------------------------
 
 void SentinelPanel::discover_servers() {
-  std::vector<Endpoint> servers;
-  if (verdict_) servers.push_back(verdict_->primary.address);
-  // One Sentinel's dead replicas must not take the place of a living one that only another knows.
-  for (const bool up : {true, false}) {
-    for (const Seat& seat : seats_) {
-      if (!answers_as_ours(seat)) continue;
-      add_address(servers, seat.word.primary.address);
-      for (const auto& each : seat.word.replicas) {
-        if (each.up == up) add_address(servers, each.address);
-      }
-    }
+  std::vector<const SentinelReport::Server*> entries;
+  if (verdict_) entries.push_back(&verdict_->primary);
+  for (const Seat& seat : seats_) {
+    if (!answers_as_ours(seat)) continue;
+    entries.push_back(&seat.word.primary);
+    for (const SentinelReport::Server& each : seat.word.replicas) entries.push_back(&each);
   }
-  servers_ = std::move(servers);
+  servers_ = living_first(std::move(entries));
 }
 
 // Updates the Sentinel addresses to poll (`seats_`). Any Sentinel may lead a failover, so those
 // that other Sentinels list are polled in addition to the configured ones. SENTINEL RESET empties
 // those lists. So an address that has answered is kept until it has been silent for kGoneAfter.
 void SentinelPanel::renew_seats(Instant now) {
-  std::vector<Endpoint> wanted;
   for (Seat& seat : seats_) {
     if (calm_ && seat.heard_at && now - *seat.heard_at >= kGoneAfter) seat.heard_at.reset();
   }
-  for (const bool up : {true, false}) {
-    for (const Seat& seat : seats_) {
-      if (!answers_as_ours(seat)) continue;
-      for (const SentinelReport::Server& entry : seat.word.sentinels) {
-        const auto reaches = [&](const Seat& each) {
-          return has_id_of(each, entry) && answers_as_ours(each);
-        };
-        if (entry.up == up && std::ranges::none_of(seats_, reaches))
-          add_address(wanted, entry.address);
-      }
+  std::vector<const SentinelReport::Server*> unreached;
+  for (const Seat& seat : seats_) {
+    if (!answers_as_ours(seat)) continue;
+    for (const SentinelReport::Server& entry : seat.word.sentinels) {
+      const auto reaches = [&](const Seat& each) {
+        return has_id_of(each, entry) && answers_as_ours(each);
+      };
+      if (std::ranges::none_of(seats_, reaches)) unreached.push_back(&entry);
     }
   }
+  const std::vector<Endpoint> wanted = living_first(std::move(unreached));
   std::erase_if(seats_, [&](const Seat& seat) {
     return !seat.listed && !seat.heard_at && !is_in(seat.address, wanted);
   });
