@@ -85,10 +85,11 @@ int run_prepare_aof(const Command& command, const PrepareOptions& given) {
     std::fprintf(stderr, "azimuth prepare-aof: %s\n", file.error().message.c_str());
     return 1;
   }
-  if (*file != StartFile::kAof || equal_ignoring_case(given.load_truncated, "no")) return 0;
+  if (*file != StartFile::kAof) return 0;
   // An AOF that cannot be trimmed is still the right file, and Redis says whether it can load it.
   std::vector<TrimmedFile> trimmed;
-  const Outcome done = trim_aof(data_paths(conf), true, trimmed);
+  const bool drops_writes = !equal_ignoring_case(given.load_truncated, "no");
+  const Outcome done = trim_aof(data_paths(conf), drops_writes, trimmed);
   print_trimmed(trimmed);
   if (!done.ok())
     std::fprintf(stderr, "azimuth prepare-aof: warning: %s\n", done.error().message.c_str());
@@ -126,7 +127,7 @@ void add_prepare_command(Commands& commands) {
     prepare.text(option, "NAME", "As in redis.conf", *name).not_empty().check(why_no_file_name);
   }
   prepare
-      .text("--aof-load-truncated", "WORD", "As in redis.conf; with no, nothing is trimmed",
+      .text("--aof-load-truncated", "WORD", "As in redis.conf; with no, only zeros are cut",
             given.load_truncated)
       .check(why_not_yes_or_no);
   prepare.text("--data-dir", "DIR", "The node.data_dir of this Redis's member", given.data_dir)

@@ -6,6 +6,7 @@ damage, the member moves the files aside, but only if it can get a full resync f
 # full: release --server redis-8.8
 # full: release --server valkey-9
 import pathlib
+import signal
 import subprocess
 
 from disks import AOF, Ledger, boot, cut_power, owning_cluster, save, wait_appending, with_quorum
@@ -111,6 +112,19 @@ def trim_aof_leaves_no_gap_between_files(stage: Stage) -> None:
             (parts / name).write_bytes(content + zeros)
         azimuth(stage, "trim-aof", folder, "--appenddirname", "parts", "--appendfilename", "x")
         assert [(parts / name).read_bytes() for name in "abc"] == [write + zeros, *after]
+
+
+@only_azimuth
+def prepare_aof_trims_only_zeros_with_aof_load_truncated_no(stage: Stage) -> None:
+    with RedisServer(*AOF, "--aof-load-truncated", "no") as redis:
+        with redis.connect() as client:
+            assert client.cmd("SET", "key", 1) == "OK"
+        redis.kill(signal.SIGINT)
+        for tail in (b"", HALF_A_TRANSACTION):
+            kept = append(redis.dir, tail)
+            append(redis.dir, bytes(700))
+            assert "cut 700 bytes" in azimuth(stage, "prepare-aof", redis.dir, "--aof-load-truncated", "no")
+            assert last_aof(redis.dir).read_bytes() == kept
 
 
 @only_azimuth
