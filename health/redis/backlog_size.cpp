@@ -155,10 +155,8 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
     wanted_ = std::min(wanted_, std::max(needed, size_before_wait_));
     if (size_ <= wanted_) size_before_wait_ = 0;
   }
-  const std::uint64_t usual =
-      std::min(kUsualBacklogBytesMax, awaits_member_ ? size_before_wait_ : UINT64_MAX);
-  const bool is_unusual = wanted_ > std::max({floor_, rules_.least, usual}) + kBacklogMarkBytes;
-  if (rules_.most == 0 && is_unusual && std::has_single_bit(wanted_)) wanted_ -= kBacklogMarkBytes;
+  const bool is_chosen = wanted_ > std::max(floor_, rules_.least) + kBacklogMarkBytes;
+  if (is_chosen && wanted_ != size_ && std::has_single_bit(wanted_)) wanted_ -= kBacklogMarkBytes;
 }
 
 }  // namespace azimuth

@@ -2,9 +2,9 @@
 // BacklogRules::outage, so that a replica that is disconnected for that long needs no full resync.
 //
 // Invariants:
-//   - The size is a power of two between `least` and `most`, so it seldom changes. Without a
-//     `most`, a size above 256 MiB or for a restarting member is kBacklogMarkBytes less. That
-//     tells it from an operator's size after a restart or CONFIG REWRITE.
+//   - The size is a power of two between `least` and `most`, so it seldom changes. A size that
+//     azimuth chooses above `least` is kBacklogMarkBytes less. That tells it from an operator's
+//     size after a restart or CONFIG REWRITE.
 //   - If Redis has a maxmemory, the size is at most a tenth of it, since the backlog counts against
 //     maxmemory. This limit overrides `least`, and a backlog that exceeds it shrinks at once.
 //   - Except in a cache with an allkeys-* policy, the size is also at most a third of the memory

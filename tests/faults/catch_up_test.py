@@ -76,10 +76,10 @@ def one_that_was_cut_off_for_5_s_is_streamed_what_it_missed(stage):
         with Loops([writer]) as writers:
             # The backlog grows with the rate, on replicas too, and keeps what it has.
             first = int(primary.redis_info("repl_backlog_first_byte_offset"))
-            wait_until(lambda: int(primary.redis_info("repl_backlog_size")) >= 16 << 20, what="a larger backlog")
+            wait_until(lambda: int(primary.redis_info("repl_backlog_size")) > 15 << 20, what="a larger backlog")
             held = int(primary.redis_info("repl_backlog_first_byte_offset"))
             assert held - first < 4_000_000, (first, held)
-            wait_until(lambda: all(int(node.redis_info("repl_backlog_size")) >= 16 << 20 for node in cluster.nodes),
+            wait_until(lambda: all(int(node.redis_info("repl_backlog_size")) > 15 << 20 for node in cluster.nodes),
                        what="larger backlogs")
             assert any("repl-backlog-size 1048576" in line for line in primary.events("redis_setting"))
             began = [len(each.events(name)) for each, name in ((replica, "sync_started"), (primary, "feed_started"))]
@@ -104,7 +104,7 @@ def one_that_was_cut_off_for_5_s_is_streamed_what_it_missed(stage):
         assert primary.redis_info("sync_full") == full
         status = replica.status()["cluster"]
         assert status["sync"]["how"] == "partial" and status["sync"]["percent"] == 100, status["sync"]
-        assert status["backlog"]["bytes"] >= 16 << 20 and status["backlog"]["write_bytes_per_s"] > 0, status["backlog"]
+        assert status["backlog"]["bytes"] > 15 << 20 and status["backlog"]["write_bytes_per_s"] > 0, status["backlog"]
         assert metric(replica, 'azimuth_syncs_total{side="got",how="partial"}') >= 1
         cluster.wait_same_data()
         print(f"       {missed} bytes missed; {done['bytes']} streamed in {done['seconds']} s; "

@@ -70,6 +70,28 @@ def the_backlog_makes_room_before_a_session_is_evicted(stage: Stage) -> None:
 
 
 @only_azimuth
+@needs((7, 0))
+def a_grown_backlog_that_config_rewrite_has_saved_still_makes_room(stage: Stage) -> None:
+    # The backlog is sized for a long outage, so that a few writes make it grow to a tenth of maxmemory.
+    options = (*LIMITED, "--maxmemory", str(4 * MAXMEMORY))
+    with Cluster(stage, members=2, redis=options, text="backlog_outage_ms = 3600000") as cluster:
+        primary, replica = cluster.lead_by("a1"), cluster.nodes[1]
+
+        def has_grown() -> bool:
+            write(primary, 0)
+            return backlog_bytes(replica) > 16 * MIB
+        wait_until(has_grown, what="a larger backlog")
+        saved = backlog_bytes(replica)
+        replica.redis.kill()
+        replica.redis.options += ["--repl-backlog-size", str(saved)]  # as if its redis.conf had the line
+        replica.redis.restart()
+        cluster.wait_whole()
+        with replica.redis.connect() as client:
+            assert client.cmd("CONFIG", "SET", "maxmemory", MAXMEMORY) == "OK"
+        wait_until(lambda: backlog_bytes(replica) <= 8 * MIB, what="a tenth of the lower maxmemory")
+
+
+@only_azimuth
 @needs(redis=(6, 0), valkey=None)  # Valkey evicts lazily by its own default
 def a_full_cache_of_large_sets_keeps_its_keys(stage: Stage) -> None:
     options = ("--maxmemory", "40mb", "--maxmemory-policy", "allkeys-lru", "--save", "")

@@ -36,7 +36,7 @@ def a_wrong_clock_a_small_backlog_and_restarts_change_nothing(stage):
                 # wrong order.
                 time.sleep(0.5)
             ask(winner, "SET ours-first winner")
-            wait_until(lambda: all(node.redis_info("repl_backlog_size") == str(256 << 20) for node in cluster.nodes),
+            wait_until(lambda: all(int(node.redis_info("repl_backlog_size")) > 255 << 20 for node in cluster.nodes),
                        60, "larger backlogs")
             for side in (loser, winner):
                 write(side, "INCR n", *[["SET", "filler", "x" * 20_000]] * 150)

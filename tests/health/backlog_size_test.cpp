@@ -14,6 +14,8 @@ namespace {
 
 constexpr double kMegabyte = 1e6;
 
+constexpr std::uint64_t marked(std::uint64_t mib) { return mib * kMiB - kBacklogMarkBytes; }
+
 struct Story {
   BacklogRules rules{seconds(60), 16 * kMiB, 256 * kMiB};
   BacklogSizer sizer;
@@ -99,13 +101,13 @@ TEST_CASE("a Redis with a maxmemory gives a tenth of it at most") {
 TEST_CASE("a maxmemory that is set or lowered takes back what is above its tenth, at once") {
   Story story;
   story.pass(10, 3 * kMegabyte);
-  CHECK(story.size == 256 * kMiB);
+  CHECK(story.size == marked(256));
   story.maxmemory = 1000 * kMiB;
   story.pass(1, 3 * kMegabyte);
-  CHECK(story.size == 64 * kMiB);
+  CHECK(story.size == marked(64));
   story.maxmemory = 400 * kMiB;
   story.pass(1, 100'000);
-  CHECK(story.size == 32 * kMiB);
+  CHECK(story.size == marked(32));
   // What is far too much shrinks, and not to more than a tenth.
   Story plenty;
   plenty.maxmemory = 200 * kMiB;
@@ -163,25 +165,25 @@ TEST_CASE("a backlog grows at once, in few steps, and stays while the rate waver
   CHECK(story.size == 16 * kMiB);
   CHECK(story.changes == 1);
   story.pass(1, 500'000);
-  CHECK(story.size == 64 * kMiB);
+  CHECK(story.size == marked(64));
   for (int i = 0; i < 200; ++i) story.pass(10, i % 2 == 0 ? 500'000 : 300'000);
-  CHECK(story.size == 64 * kMiB);
+  CHECK(story.size == marked(64));
   CHECK(story.changes == 2);
 }
 
 TEST_CASE("a backlog shrinks after a long time of far less, by half of what it could") {
   Story story;
   story.pass(10, 3 * kMegabyte);
-  CHECK(story.size == 256 * kMiB);
+  CHECK(story.size == marked(256));
   story.pass(590, 100'000);
-  CHECK(story.size == 256 * kMiB);
+  CHECK(story.size == marked(256));
   story.pass(5, kMegabyte);  // begins the time anew
   story.pass(590, 100'000);
-  CHECK(story.size == 256 * kMiB);
+  CHECK(story.size == marked(256));
   story.pass(20, 100'000);
-  CHECK(story.size == 32 * kMiB);
+  CHECK(story.size == marked(32));
   story.pass(3600, 100'000);
-  CHECK(story.size == 32 * kMiB);
+  CHECK(story.size == marked(32));
 }
 
 TEST_CASE("what somebody else has set is the least") {
@@ -205,7 +207,7 @@ TEST_CASE("what an azimuth before this one has set is no floor, of the same proc
   Story story;
   story.size = 256 * kMiB;
   story.pass(3600, 0);
-  CHECK(story.size == 32 * kMiB);
+  CHECK(story.size == marked(32));
   // Of a new one it is the operator's.
   Story restarted;
   restarted.pass(1, 0);
@@ -232,7 +234,7 @@ TEST_CASE("a written size stays, even if it is a power of two or one byte less")
   CHECK(size_after(2048 * kMiB - 1, kMiB) == 2048 * kMiB - 1);
   CHECK(size_after(128 * kMiB - 1, kMiB) == 128 * kMiB - 1);
   CHECK(size_after(128 * kMiB, 128 * kMiB) == 128 * kMiB);
-  CHECK(size_after(128 * kMiB, kMiB) == 32 * kMiB);  // an earlier azimuth has left this size
+  CHECK(size_after(128 * kMiB, kMiB) == marked(32));  // an earlier azimuth has left this size
 }
 
 TEST_CASE("a Redis that empties its backlog when it is resized is left alone") {
@@ -250,7 +252,7 @@ TEST_CASE("another process has its own configuration") {
   CHECK(story.sizer.wanted() == 0);
   story.size = 1 * kMiB;
   story.pass(1, 3 * kMegabyte);
-  CHECK(story.size == 256 * kMiB);
+  CHECK(story.size == marked(256));
 }
 
 TEST_CASE("the backlog of large data grows further, and most while a member restarts") {
@@ -258,26 +260,26 @@ TEST_CASE("the backlog of large data grows further, and most while a member rest
   story.sizer.set_rules({});
   story.sizer.on_memory({25'000 * kMiB, 10'000 * kMiB, 10'000 * kMiB});
   story.pass(10, 50 * kMegabyte);
-  CHECK(story.size == 2048 * kMiB - kBacklogMarkBytes);
+  CHECK(story.size == marked(2048));
   story.sizer.await_member(true);
   story.pass(1800, 0);
-  CHECK(story.size == 8192 * kMiB - kBacklogMarkBytes);
+  CHECK(story.size == marked(8192));
   CHECK(story.changes == 2);
   SECTION("it gives way to the data") {
     story.sizer.on_memory({43'000 * kMiB, 1000 * kMiB, 1000 * kMiB});
     story.pass(10, 0);
-    CHECK(story.size == 1024 * kMiB - kBacklogMarkBytes);
+    CHECK(story.size == marked(1024));
   }
   SECTION("it has its former size as soon as the member is back") {
     story.sizer.await_member(false);
     story.pass(3, 0);
-    CHECK(story.size == 2048 * kMiB - kBacklogMarkBytes);
+    CHECK(story.size == marked(2048));
   }
   SECTION("it shrinks again, even if Redis has restarted with that size in its file") {
     story.sizer.forget();
     story.sizer.await_member(false);
     story.pass(700, 0);
-    CHECK(story.size == 32 * kMiB);
+    CHECK(story.size == marked(32));
   }
 }
 
@@ -291,8 +293,8 @@ TEST_CASE("a member's restart respects the operator's sizes and a small machine"
     story.pass(700, 0);
     return story.size;
   };
-  CHECK(size_with(256 * kMiB, 10'000 * kMiB, kMiB) == 256 * kMiB);
-  CHECK(size_with(0, 40 * kMiB, kMiB) == 32 * kMiB - kBacklogMarkBytes);
+  CHECK(size_with(256 * kMiB, 10'000 * kMiB, kMiB) == marked(256));
+  CHECK(size_with(0, 40 * kMiB, kMiB) == marked(32));
   CHECK(size_with(0, 40 * kMiB, 1024 * kMiB) == 1024 * kMiB);
 }
 
@@ -302,7 +304,7 @@ TEST_CASE("the backlog gives its memory to the data in time, and takes it again 
   redis.resizable = GENERATE(true, false);
   redis.sizer.stretch(GENERATE(true, false));
   redis.sizer.serve_merges(redis.policy == "noeviction");
-  const std::uint64_t usual = (redis.resizable ? 64 : 16) * kMiB;
+  const std::uint64_t usual = redis.resizable ? marked(64) : 16 * kMiB;
   redis.hold(0, 1);
   redis.hold(500, 600);
   CHECK(redis.size == usual);
@@ -335,7 +337,7 @@ TEST_CASE("a queue that fills and drains does not resize the backlog each time")
 
 TEST_CASE("a full Redis keeps the backlog that somebody has written, and a cache its tenth") {
   Limited redis;
-  std::uint64_t kept = 64 * kMiB;
+  std::uint64_t kept = marked(64);
   SECTION("a cache") { redis.policy = "allkeys-lfu"; }
   SECTION("a Redis that evicts, if merges are asked for") {
     redis.policy = "volatile-lru";

@@ -1250,8 +1250,8 @@ TEST_CASE("the backlog grows with what is written, and is not given back") {
     s.pass(500);
   }
   // 60 s of 1 MB/s, and a quarter.
-  CHECK(s.redis.config["repl-backlog-size"] == "134217728");
-  CHECK(s.pilot.numbers().backlog_wanted == 134'217'728);
+  CHECK(s.redis.config["repl-backlog-size"] == std::to_string(128 * kMiB - kBacklogMarkBytes));
+  CHECK(s.pilot.numbers().backlog_wanted == 128 * kMiB - kBacklogMarkBytes);
   CHECK(s.pilot.numbers().write_bytes_per_s > 900'000);
   CHECK(std::any_of(s.events.begin(), s.events.end(), [](const auto& event) {
     return event.text.starts_with("repl-backlog-size ") &&
@@ -1301,7 +1301,7 @@ TEST_CASE("what an azimuth that was here before has made of the backlog shrinks 
     s.redis.extra_info = "repl_backlog_size:" + s.redis.config["repl-backlog-size"] + "\r\n";
     s.pass(1000);
   }
-  CHECK(s.redis.config["repl-backlog-size"] == "33554432");
+  CHECK(s.redis.config["repl-backlog-size"] == std::to_string(32 * kMiB - kBacklogMarkBytes));
 }
 
 TEST_CASE("Redis's default limit for replicas is raised and put back, and an operator's stays") {
