@@ -110,6 +110,8 @@ class BacklogSizer {
 
   // Returns the size that the backlog should have, in bytes, or 0 if that is not known yet.
   std::uint64_t wanted() const { return wanted_; }
+  // Returns the size that counts as the operator's, in bytes, or 0 if that is not known yet.
+  std::uint64_t operators_bytes() const { return floor_; }
   // Whether wanted() is less than the current size.
   bool shrinks() const { return size_ != 0 && wanted_ < size_; }
 

@@ -101,6 +101,8 @@ class RedisPilot {
   }
   // Reports how many other members are LocalRedis::was_busy. Each lengthens busy_primary_wait().
   void set_stalled_members(unsigned count) { stalled_members_ = count; }
+  // Pass true while no other member is known, alive or not, that could need this Redis's backlog.
+  void set_only_member(bool is_only) { is_only_member_ = is_only; }
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
@@ -397,6 +399,7 @@ class RedisPilot {
   FormatReader format_;
   bool expects_aof_ = false;
   bool wants_fork_delay_ = false;
+  bool is_only_member_ = false;
   // This field and the next two hold the arguments of the last on_primary().
   std::string primary_replid_;
   std::uint64_t primary_offset_ = 0;

@@ -360,7 +360,16 @@ void RedisPilot::leave(Instant now) {
       spares() && !(process_.fence_moved && is_fenced && known_.role != RedisRole::kMaster);
   if (spared && process_.fence_moved && found_fence_) set_fence(now, *found_fence_);
   if (!spared && !is_fenced && is_supported()) set_fence(now, kFencedCount);
+  // Other members, even non-voting ones, need the backlog to catch up after this node's restart.
+  const bool restores_backlog = spared && is_only_member_;
   for (PilotSettings::Change& change : settings_.former()) {
+    if (change.name == kBacklogName) {
+      // The operator may have set a size since, and a backlog that has yielded memory stays small.
+      const std::uint64_t bytes =
+          std::max(leading_number(change.value), backlog_.operators_bytes());
+      if (!restores_backlog || bytes >= backlog_.wanted()) continue;
+      change.value = std::to_string(bytes);
+    }
     // Do not restore min-replicas-max-lag to 0 on a Redis that must refuse writes, because 0
     // disables min-replicas-to-write.
     if (!spared && change.name == kLagName && change.value == "0") continue;
@@ -380,9 +389,10 @@ void RedisPilot::leave(Instant now) {
       send(now, std::move(words), {Question::kLastCheckpoint});
   }
   emit("redis_left",
-       spared ? "its settings are as azimuth found them, except repl-backlog-size"
-              : "its settings are put back, except repl-backlog-size; min-replicas-to-write "
-                "stays 999999, so that it takes no writes behind azimuth's back");
+       restores_backlog ? "its settings are as azimuth found them"
+       : spared ? "its settings are as azimuth found them, except repl-backlog-size"
+                : "its settings are put back, except repl-backlog-size; min-replicas-to-write "
+                  "stays 999999, so that it takes no writes behind azimuth's back");
   left_ = connection_.asked.empty();
 }
 

@@ -111,12 +111,10 @@ void PilotSettings::recall(const std::map<std::string, std::string>& found) {
   }
 }
 
-// The backlog's size is not restored, as shrinking could drop data needed for a partial resync.
 std::vector<PilotSettings::Change> PilotSettings::former() const {
   std::vector<Change> changes;
   for (const Setting& setting : settings_) {
-    if (!setting.former || setting.rule != Rule::kEqual) continue;
-    changes.push_back({setting.name, *setting.former, setting.name});
+    if (setting.former) changes.push_back({setting.name, *setting.former, setting.name});
   }
   return changes;
 }

@@ -2,8 +2,8 @@
 // explains refused commands to the operator.
 //
 // Invariants: a setting is changed only after its value was read and found wrong. A setting that
-// this Redis lacks is skipped. Original values are remembered and restored once, unless that would
-// unblock writes or shrink the backlog. Pure; owned by a RedisPilot.
+// this Redis lacks is skipped. Original values are remembered, so that the pilot can restore them.
+// Pure; owned by a RedisPilot.
 #pragma once
 
 #include <cstdint>
@@ -26,8 +26,8 @@ class PilotSettings {
  public:
   enum class Rule : std::uint8_t {
     kEqual,
-    kAtLeast,  // a larger number is fine too; the original value is not restored
-    kAtMost,   // a smaller number is fine too; the original value is not restored
+    kAtLeast,  // a larger number is fine too
+    kAtMost,   // a smaller number is fine too
   };
   struct Change {
     std::string name, value;

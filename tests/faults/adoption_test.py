@@ -172,13 +172,13 @@ def a_node_that_stops_leaves_redis_as_it_was_unless_another_could_lead(stage: St
             cluster.write(live, "through", "azimuth")
             live.end()
             application.goes_on()
-        assert {name for name, value in live.settings().items() if value != found[name]} <= {b"repl-backlog-size"}
+        assert live.settings() == found
         application.has_lost_nothing(live)
         for end in (live.kill, live.end):
             live.start()
             cluster.write(live, "through", "azimuth")
             end()
-        assert {name for name, value in live.settings().items() if value != found[name]} <= {b"repl-backlog-size"}
+        assert live.settings() == found
 
         for node in (live, *others):
             node.start()
@@ -188,6 +188,33 @@ def a_node_that_stops_leaves_redis_as_it_was_unless_another_could_lead(stage: St
             node.kill()
         live.end()
         assert live.ask("SET", "k", "v").startswith("NOREPLICAS")
+
+
+@only_azimuth
+def a_lone_voter_that_stops_keeps_a_backlog_that_the_operator_or_a_replica_wants(stage: Stage) -> None:
+    def backlog_bytes() -> int:
+        return int(live.settings()[b"repl-backlog-size"])
+
+    def start_and_grow(beyond: int) -> None:
+        live.start()
+        cluster.write(live, "through", "azimuth")
+        wait_until(lambda: backlog_bytes() > beyond, what="a larger backlog")
+
+    with PlacedCluster(stage, members=0) as cluster:
+        live, reader = (Machine(cluster, name, "--repl-backlog-size", "2000000") for name in ("a1", "b1"))
+        live.founds_alone()
+        start_and_grow(2_000_000)
+        assert live.ask("CONFIG", "SET", "repl-backlog-size", "3000000") == "OK"
+        wait_until(lambda: backlog_bytes() > 3_000_000, what="azimuth has seen that size")
+        live.end()
+        assert backlog_bytes() == 3_000_000
+
+        start_and_grow(3_000_000)
+        reader.voter, reader.bootstrap = False, 0
+        reader.start()
+        cluster.wait_whole()
+        live.end()
+        assert backlog_bytes() > 3_000_000
 
 
 @only_azimuth

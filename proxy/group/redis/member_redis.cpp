@@ -161,6 +161,7 @@ void MemberRedis::await_members(Instant now, const Gossip& gossip, const Elector
            (node != nullptr && node->lives() && (node->readable || node->leader == id));
   };
   control_->pilot().await_member(stopped_.any(now, is_done));
+  control_->pilot().set_only_member(std::ranges::none_of(gossip.nodes(), &NodeRecord::member));
   // A dead node's record never changes, so its stall would count for ever.
   const auto has_stalled = [&](const std::string& id) {
     const NodeRecord* const node = id != gossip.self().id ? gossip.find(id) : nullptr;
