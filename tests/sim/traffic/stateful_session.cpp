@@ -22,11 +22,12 @@ Request about(std::string verb, std::size_t item, Request::Kind kind = Request::
 
 // Whether the primaries of two different epochs issue the same SCAN cursors. A short cursor has
 // room for only six bits of the epoch (session/scan_cursor.h). Once a cluster has been split,
-// azimuth also mixes in the epoch's higher digits. A jump by a multiple of 64 must then change the
-// cursors, which leaves one other distance that does not.
+// azimuth also mixes in the epoch's higher digits. A jump by a multiple of 64 that changes those
+// digits must then change the cursors, which leaves one other distance that does not.
 bool share_cursors(std::uint64_t earlier, std::uint64_t later) {
   if (later < earlier + 64) return false;
-  if ((later - earlier) % 64 == 0) return later < kFirstSplitEpoch;
+  if ((later - earlier) % 64 == 0)
+    return later < kFirstSplitEpoch || later / kSplitEpochStep == earlier / kSplitEpochStep;
   const auto cursor_in = [](std::uint64_t epoch) {
     return ScanHead{.cursor = 1}.marked(0, mark_of_primary("", epoch));
   };
