@@ -302,8 +302,8 @@ Step handle_hello(Worker& worker, Client& client, const Request& request) {
     if (const auto step = refuse_beside_pushes(worker, client, login->user, login->password))
       return *step;
   }
-  const bool may_unbind = client.dedicated == nullptr && hello.auth() != nullptr &&
-                          keep_database(worker, client, hello.auth()->user);
+  const bool may_unbind =
+      hello.auth() != nullptr && keep_database(worker, client, hello.auth()->user);
   if (client.dedicated != nullptr)
     return hello_on_own(worker, client, request, parse_hello(args), may_unbind);
   apply_hello_steps(worker, client, hello, 0);

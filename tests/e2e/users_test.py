@@ -12,6 +12,20 @@ from scenario import both, shows
 
 
 @both
+def a_login_under_watch_keeps_the_database(site):
+    """The new user may not run SELECT, so only the client's own connection is in that database."""
+    admin = site.connect()
+    assert admin.say("ACL", "SETUSER", "bob", "on", ">secret", "~*", "+@all", "-select") == "OK"
+    for login in (["AUTH", "bob", "secret"], ["HELLO", 2, "AUTH", "bob", "secret"]):
+        client = site.connect()
+        for command in (["SELECT", site.database(3)], ["SET", "where", 3], ["WATCH", "watched"]):
+            client.say(*command)
+        client.cmd(*login)
+        client.say("UNWATCH")
+        assert client.say("GET", "where") == b"3"
+
+
+@both
 @needs(redis=(6, 2))  # CLIENT INFO
 def hello_options(site):
     step_by_step = not server_has(redis=(7, 2))  # later ones give the name only if all of HELLO is right
