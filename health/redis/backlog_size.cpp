@@ -149,7 +149,8 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
   const bool plenty = size_ <= most && needed <= (size_ + kBacklogMarkBytes) / kPlentyTimes;
   plenty_since_ = plenty ? earlier_of(plenty_since_, now) : kNever;
   wanted_ = size_ > most ? most : std::max(needed, size_);
-  if (plenty && now - plenty_since_ >= kPlentyFor) wanted_ = std::min(2 * needed, most);
+  if (plenty && now - plenty_since_ >= kPlentyFor)
+    wanted_ = std::min(std::bit_floor(2 * needed), most);
   if (awaits_member_ && size_before_wait_ == 0) size_before_wait_ = size_;
   if (!awaits_member_ && size_before_wait_ != 0) {
     wanted_ = std::min(wanted_, std::max(needed, size_before_wait_));

@@ -101,7 +101,7 @@ class RedisPilot {
   }
   // Reports how many other members are LocalRedis::was_busy. Each lengthens busy_primary_wait().
   void set_stalled_members(unsigned count) { stalled_members_ = count; }
-  // Pass true while no other member is known, alive or not, that could need this Redis's backlog.
+  // Pass true while gossip knows of no other member, which could need this Redis's backlog.
   void set_only_member(bool is_only) { is_only_member_ = is_only; }
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().

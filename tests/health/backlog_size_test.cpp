@@ -186,6 +186,15 @@ TEST_CASE("a backlog shrinks after a long time of far less, by half of what it c
   CHECK(story.size == marked(32));
 }
 
+TEST_CASE("a backlog that shrinks towards an uneven size of the operator's is marked") {
+  Story story;
+  story.size = 50 * kMiB;
+  story.pass(10, 3 * kMegabyte);
+  CHECK(story.size == marked(256));
+  story.pass(3600, 0);
+  CHECK(story.size == marked(64));
+}
+
 TEST_CASE("what somebody else has set is the least") {
   Story story;
   story.size = 512 * kMiB;
