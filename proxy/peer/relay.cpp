@@ -10,6 +10,7 @@
 #include "health/base/lookup.h"
 #include "health/base/numbers.h"
 #include "health/replication/ack_filter.h"
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/peer/proof_note.h"
 #include "proxy/redis/blocked_command.h"
@@ -653,7 +654,7 @@ void Relays::set_first(std::vector<std::string> nodes) {
 bool Relays::drain_tunnels(unsigned times) {
   const auto wants_more = [](const Relay* tunnel) { return tunnel->is_behind_with_room(); };
   if (std::ranges::none_of(tunnels_, wants_more)) return false;
-  if (times == 0) first_.turn_ms = uv_hrtime() / 1'000'000 - uv_now(loop_);
+  if (times == 0) first_.turn_ms = monotonic_ns() / 1'000'000 - uv_now(loop_);
   if (times >= std::min<std::uint64_t>(first_.turn_ms, kTunnelReadsMax)) return false;
   for (Relay* tunnel : std::vector(tunnels_)) {
     if (wants_more(tunnel)) tunnel->read_now();

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "proxy/base/clock.h"
+
 namespace azimuth {
 namespace {
 
@@ -58,7 +60,9 @@ void ReplicationFirst::Tunnel::on_change(const ReplicationFirst& gate, std::uint
   }
   if (!place_) place_ = gate.board_.take();
   if (!place_) return;
-  const Instant now{static_cast<std::int64_t>(uv_now(gate.loop_))};
+  // The loop's time stands still during a turn. With it, the time that the worker has taken to fill
+  // the line, mostly by compressing, would count as a stall of the replica.
+  const Instant now{static_cast<std::int64_t>(monotonic_ns() / 1'000'000)};
   priority_.on_change(now, offset, gate.board_.beyond(offset), line_is_full);
   place_->offset = priority_.excused_offset();
   place_->blames_worker_until_ms = static_cast<std::uint64_t>(priority_.blames_worker_until().ms);
