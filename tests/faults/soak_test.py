@@ -44,6 +44,7 @@ from resp import TLS_PORTS, RespError
 HEAL_SECONDS = 60
 LOSSY_SECONDS = 1.0  # An `async` write may be lost if it was acknowledged within this time before a fault.
 SAMPLES_MIN = 8
+CAUSE = re.compile(r" level=(warn|error) | event=(switchover|hand_over|stepped_down|ballot|elected) ")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -123,6 +124,12 @@ class Soak:
 
     def count(self, event: str) -> int:
         return sum(len(node.events(event)) for node in self.nodes)
+
+    def causes_since(self, sizes: list[int]) -> list[str]:
+        """Returns the warnings and the steps of elections that the nodes have logged since their logs had `sizes`."""
+        lines = (f"  {line} ({node.id})" for node, size in zip(self.nodes, sizes)
+                 for line in node.log()[size:].splitlines())
+        return sorted(filter(CAUSE.search, lines))
 
     def victim(self, among: list[Any]) -> Any:
         primary = self.cluster.wait_primary()
@@ -255,6 +262,7 @@ class Run:
 
     def stay_calm(self, chore: Callable[[Soak], None] | None) -> None:
         began, before, leases_lost = time.monotonic(), self.upsets(), self.soak.count("lease_lost")
+        log_sizes = [len(node.log()) for node in self.soak.nodes]
         if chore:
             chore(self.soak)
         until = time.monotonic() + self.soak.stage.options.calm
@@ -267,7 +275,7 @@ class Run:
             self.faults.append(Failover(began, time.monotonic()))
         if upsets := self.upsets() - before:
             said = f"at {began - self.began:.0f} s, in {chore.__name__ if chore else 'a calm'}: {dict(upsets)}"
-            (self.after_stalls if stalled else self.uncaused).append(said)
+            (self.after_stalls if stalled else self.uncaused).extend([said, *self.soak.causes_since(log_sizes)])
         for node in self.soak.elders:
             # Take no sample while the node is the primary. It then holds connections for all other nodes, which would
             # look like a leak.
