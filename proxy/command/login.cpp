@@ -5,7 +5,6 @@
 #include "proxy/data/replicas/judge.h"
 #include "router/emulated_mode.h"
 #include "session/hello.h"
-#include "session/own_command.h"
 #include "session/reply_writer.h"
 
 namespace azimuth {
@@ -82,37 +81,14 @@ std::optional<Step> refuse_beside_pushes(Worker& worker, Client& client, std::st
   return Step::kDone;
 }
 
-// Binds the client to a dedicated connection if the client changes its user while outside database
-// 0. Redis keeps a connection's database across AUTH, even if the new user may not run SELECT. A
-// shared connection of the new user would need SELECT to reach that database. Returns true if
-// nothing else binds the client, so that answer_and_unbind() may follow.
-bool keep_database(Worker& worker, Client& client, std::string_view user) {
+// Gives the client a dedicated connection for good if the client changes its user while outside
+// database 0. Redis keeps a connection's database across AUTH, even if the new user may not run
+// SELECT. A shared connection of the new user would need SELECT to reach that database.
+void keep_database(Worker& worker, Client& client, std::string_view user) {
   const Identity& now = *client.identity;
-  if (client.session.db == 0 || (now.logged_in && now.user == user)) return false;
-  const bool was_free = !client.pinned();
+  if (client.session.db == 0 || (now.logged_in && now.user == user)) return;
   if (client.dedicated == nullptr) worker.backend().pool().lend(client);
   client.keep_dedicated = true;
-  return was_free;
-}
-
-// Gives the client the `reply` to its successful login. Before that, undoes keep_database() if the
-// new user may select the database, and a shared connection has done so. The right is tried on the
-// client's own connection, because a shared connection would repeat a refused handshake for ever.
-void answer_and_unbind(Worker& worker, Client& client, const std::string& reply) {
-  const auto on_shared = [&worker, &client, reply](const std::string& greeting) {
-    if (!greeting.starts_with('-')) client.keep_dedicated = false;
-    answer(worker, client, reply);
-  };
-  const auto on_selected = [&worker, &client, reply, on_shared](const std::string& selected) {
-    if (selected != kOkReply) return answer(worker, client, reply);
-    Entry entry = entry_on_behalf(client);
-    entry.repeatable = true;
-    await_reply(client, worker.backend().pool().shared(*client.identity, Role::kReads), entry,
-                hello_again(client.session.protocol), on_shared);
-  };
-  if (client.dedicated == nullptr) return answer(worker, client, reply);
-  await_reply(client, *client.dedicated, entry_on_behalf(client),
-              own_request({"SELECT", std::to_string(client.session.db)}), on_selected);
 }
 
 // Rewrites the role in HELLO's reply to "master". A replica may have answered HELLO, but the
@@ -124,11 +100,10 @@ std::string as_primary(Worker& worker, std::string reply) {
   return reply;
 }
 
-// Returns Redis's `reply` to HELLO as the client gets it.
-std::string hello_for(Worker& worker, const Client& client, const std::string& reply) {
+void answer_hello(Worker& worker, Client& client, const std::string& reply) {
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const std::string told = as_primary(worker, with_client_id(reply, "id", client.id));
-  return emulated_hello(told, mode);
+  answer(worker, client, emulated_hello(told, mode));
 }
 
 // Updates the session's protocol, name and user after a HELLO has run on the client's dedicated
@@ -152,13 +127,11 @@ void adopt_hello(Worker& worker, Client& client, const HelloRequest& hello,
   }
 }
 
-Step hello_on_own(Worker& worker, Client& client, const Request& request, const HelloRequest& hello,
-                  bool may_unbind) {
-  ask_own(client, request, [&worker, &client, hello, may_unbind](const std::string& reply) {
+Step hello_on_own(Worker& worker, Client& client, const Request& request,
+                  const HelloRequest& hello) {
+  ask_own(client, request, [&worker, &client, hello](const std::string& reply) {
     if (client.dedicated != nullptr) adopt_hello(worker, client, hello, reply);
-    const std::string told = hello_for(worker, client, reply);
-    if (may_unbind && !reply.starts_with('-')) return answer_and_unbind(worker, client, told);
-    answer(worker, client, told);
+    answer_hello(worker, client, reply);
   });
   if (client.dedicated != nullptr) ask_state(client, hello.set_name() != nullptr);
   return Step::kDone;
@@ -179,9 +152,7 @@ void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) 
   await_reply(
       client, ReplicaLoginUpstream::for_session(worker.backend(), *client.identity), entry,
       hello_again(client.session.protocol),
-      [&worker, &client](const std::string& reply) {
-        answer(worker, client, hello_for(worker, client, reply));
-      },
+      [&worker, &client](const std::string& reply) { answer_hello(worker, client, reply); },
       Topic::kSessionChange);
 }
 
@@ -213,14 +184,9 @@ std::string_view auth_user(Args args) {
   return args.size() == 3 ? args[1] : std::string_view("default");
 }
 
-void finish_auth(Worker& worker, Client& client, Args args, const std::string& reply,
-                 bool may_unbind) {
-  if (!reply.starts_with("+OK")) {
-    if (may_unbind) client.keep_dedicated = false;  // the user is the same as before
-    return answer_login(worker, client, auth_user(args), reply);
-  }
+void finish_auth(Worker& worker, Client& client, Args args, const std::string& reply) {
+  if (!reply.starts_with("+OK")) return answer_login(worker, client, auth_user(args), reply);
   log_in(worker, client, auth_user(args), args.back());
-  if (may_unbind) return answer_and_unbind(worker, client, reply);
   if (client.dedicated != nullptr) return answer(worker, client, reply);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
   // Answer now if the new user already has a connection. Also answer now if there is no primary to
@@ -285,11 +251,9 @@ Step handle_auth(Worker& worker, Client& client, const Request& request) {
     if (const auto step = refuse_beside_pushes(worker, client, user, request.args().back()))
       return *step;
   }
-  const bool may_unbind = keep_database(worker, client, user);
-  const auto then = [&worker, &client, may_unbind,
-                     args = keep(client, request.bytes)](const std::string& reply) {
-    finish_auth(worker, client, args, reply, may_unbind);
-  };
+  keep_database(worker, client, user);
+  const auto then = [&worker, &client, args = keep(client, request.bytes)](
+                        const std::string& reply) { finish_auth(worker, client, args, reply); };
   if (client.dedicated != nullptr) return ask_own(client, request, then);
   return ask_login(worker, client, request.bytes, then);
 }
@@ -302,10 +266,8 @@ Step handle_hello(Worker& worker, Client& client, const Request& request) {
     if (const auto step = refuse_beside_pushes(worker, client, login->user, login->password))
       return *step;
   }
-  const bool may_unbind =
-      hello.auth() != nullptr && keep_database(worker, client, hello.auth()->user);
-  if (client.dedicated != nullptr)
-    return hello_on_own(worker, client, request, parse_hello(args), may_unbind);
+  if (hello.auth() != nullptr) keep_database(worker, client, hello.auth()->user);
+  if (client.dedicated != nullptr) return hello_on_own(worker, client, request, parse_hello(args));
   apply_hello_steps(worker, client, hello, 0);
   if (!client.awaits_answer()) std::string().swap(client.extra().kept);
   return Step::kDone;

@@ -698,33 +698,6 @@ def scripts_and_names_are_known_at_the_new_primary(stage):
 
 
 @only_azimuth
-def a_login_outside_database_0_crosses_a_switchover(stage: harness.Stage) -> None:
-    """Only a user that may not SELECT cannot get back to its database. Until the move it works there, as at Redis."""
-    with Moved(stage) as moved:
-        admin = moved.one()
-        assert admin.cmd("ACL", "SETUSER", "ann", "on", ">secret", "~*", "+@all") == "OK"
-        assert admin.cmd("ACL", "SETUSER", "bob", "on", ">secret", "~*", "+@all", "-select") == "OK"
-        assert admin.pipeline(["SELECT", 3], ["SET", "where", "3"]) == ["OK", "OK"]
-        asks = (["ACL", "WHOAMI"], ["GET", "where"], ["CLIENT", "GETNAME"])
-        movable, bound = [], []
-        for login, user, name in ((["AUTH", "ann", "secret"], b"ann", None),
-                                  (["HELLO", 3, "AUTH", "ann", "secret", "SETNAME", "me"], b"ann", b"me"),
-                                  (["AUTH", "ann", "wrong"], b"default", None),
-                                  (["AUTH", "bob", "secret"], b"bob", None),
-                                  (["HELLO", 2, "AUTH", "bob", "secret"], b"bob", None)):
-            for client in moved.at_each():
-                selected, logged_in, *answers = client.pipeline(["SELECT", 3], login, *asks)
-                assert selected == "OK" and isinstance(logged_in, RespError) == ("wrong" in login), (login, logged_in)
-                assert answers == [user, b"3", name], (login, answers)
-                (bound if user == b"bob" else movable).append((client, answers))
-        moved.move()
-        for client, answers in movable:
-            assert client.pipeline(*asks) == answers
-        for client, _ in bound:
-            assert client.read_to_end() == b""
-
-
-@only_azimuth
 def a_client_whose_select_was_refused_crosses_a_switchover(stage: harness.Stage) -> None:
     with Moved(stage) as moved:
         clients = moved.at_each()
