@@ -16,6 +16,12 @@ bool has_accepted(const GroupState& state, std::uint64_t epoch) {
   return state.accepted == epoch && state.promised == epoch;
 }
 
+// Gives `view` the replication source that the leader has ordered last, and returns whether that is
+// a change. A Grant confirms the order during a save, so no earlier source may be used afterwards.
+bool follow_source(GroupView& view, const GroupView& latest) {
+  return latest.epoch == view.epoch && std::exchange(view.source, latest.source) != latest.source;
+}
+
 }  // namespace
 
 void SaveBarrier::add(LeadershipOutbox outbox, const GroupView& view) {
@@ -60,7 +66,11 @@ void SaveBarrier::release(LeadershipOutbox outbox, const GroupView& view) {
 }
 
 LeadershipOutbox SaveBarrier::take() {
-  if (holds()) follow_lease((next_ ? next_ : running_)->view);
+  if (holds()) {
+    const GroupView& latest = (next_ ? next_ : running_)->view;
+    follow_lease(latest);
+    ready_.view_changed |= follow_source(view_, latest);
+  }
   if (running_) pass_lease(*running_);
   if (next_) pass_lease(*next_);
   ready_.order = order_.value_or(RedisOrder{});

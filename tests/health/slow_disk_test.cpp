@@ -101,6 +101,32 @@ TEST_CASE("I1, I2: the lease passes a save, but says only what is on the disk") 
   CHECK_FALSE(passes(accepted(0), next, renew));
 }
 
+TEST_CASE("I4: a replication source passes a save, and an earlier one never follows it") {
+  SaveBarrier barrier(accepted(1));
+  const auto order = [&](const std::string& source, bool saves, std::uint64_t epoch = 1) {
+    LeadershipOutbox outbox;
+    outbox.view_changed = true;
+    if (saves) outbox.save = accepted(epoch);
+    GroupView view;
+    view.epoch = epoch;
+    view.source = source;
+    barrier.add(outbox, view);
+    (void)barrier.take_save();
+    return barrier.take().view_changed;
+  };
+  order("", false);
+  CHECK(order("c3", true));
+  CHECK(barrier.view().source == "c3");
+  CHECK(order("", true));
+  barrier.end_save();
+  REQUIRE(barrier.take_save());
+  (void)barrier.take();
+  CHECK(barrier.view().source.empty());
+
+  order("c3", true, 2);
+  CHECK(barrier.view().source.empty());
+}
+
 TEST_CASE("a failover on slow disks takes a few saves") {
   const Words slow = GENERATE(Words{"b2"}, Words{"c3"}, Words{"b2", "c3"});
   const std::int64_t save_ms = GENERATE(60, 600, 1000, 2400);
