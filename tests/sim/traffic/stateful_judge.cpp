@@ -128,9 +128,10 @@ bool StatefulJudge::take_error(const Request& request, std::string_view error) {
       has_loaded_ && script_in(request) == &kSetScript && error.starts_with("NOSCRIPT ");
   if (promises_.stays && (forgot || shows_trouble(error)))
     fail("I16", request, "gets " + std::string(error));
+  // Whether or not such an UNWATCH has run, its watch has ended with the connection.
+  if (request.words[0] == "UNWATCH" && error.contains(" azimuth: ")) state_.watch.reset();
   if (error.starts_with("UNCERTAIN azimuth:")) {
     for (const Step& step : request.steps) std::erase(unanswered_, step.write);
-    if (request.words[0] == "UNWATCH") state_.watch.reset();  // The UNWATCH may have run.
     return true;
   }
   if (script_in(request) == &kErrorScript && error == request.words.back()) {
