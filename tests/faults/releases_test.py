@@ -594,7 +594,8 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             # Only a downgrade to a release without checkpoints may leave snapshots behind. That release expects
             # append-only files to be described by the file aof.mark, which is missing after a downgrade. It therefore
             # treats the data as being of unknown origin, and saves a snapshot of it.
-            assert not kept or (marks and next_binaries == [old]), (leader, next_binaries, kept)
+            logs = [node.log()[-4000:] for node in cluster.nodes]
+            assert not kept or (marks and next_binaries == [old]), "\n".join([f"{leader} led: {kept}", *logs])
             for file in kept:
                 file.unlink()
 
