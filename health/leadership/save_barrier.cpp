@@ -42,6 +42,8 @@ void SaveBarrier::add(LeadershipOutbox outbox, const GroupView& view) {
   batch.outbox.order = std::move(outbox.order);
   batch.outbox.view_changed = true;
   batch.view = view;
+  if (running_) follow_source(running_->view, view);
+  ready_.view_changed |= follow_source(view_, view);
 }
 
 std::optional<GroupState> SaveBarrier::take_save() {
@@ -66,11 +68,7 @@ void SaveBarrier::release(LeadershipOutbox outbox, const GroupView& view) {
 }
 
 LeadershipOutbox SaveBarrier::take() {
-  if (holds()) {
-    const GroupView& latest = (next_ ? next_ : running_)->view;
-    follow_lease(latest);
-    ready_.view_changed |= follow_source(view_, latest);
-  }
+  if (holds()) follow_lease((next_ ? next_ : running_)->view);
   if (running_) pass_lease(*running_);
   if (next_) pass_lease(*next_);
   ready_.order = order_.value_or(RedisOrder{});

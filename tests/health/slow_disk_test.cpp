@@ -118,13 +118,13 @@ TEST_CASE("I4: a replication source passes a save, and an earlier one never foll
   CHECK(order("c3", true));
   CHECK(barrier.view().source == "c3");
   CHECK(order("", true));
+  CHECK_FALSE(order("d4", true, 2));
+  CHECK(barrier.view().source.empty());
   barrier.end_save();
+  CHECK(barrier.view().source.empty());
   REQUIRE(barrier.take_save());
-  (void)barrier.take();
-  CHECK(barrier.view().source.empty());
-
-  order("c3", true, 2);
-  CHECK(barrier.view().source.empty());
+  barrier.end_save();
+  CHECK(barrier.view().source == "d4");
 }
 
 TEST_CASE("a failover on slow disks takes a few saves") {
