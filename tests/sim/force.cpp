@@ -59,7 +59,7 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
 // Returns whether a voter has restarted with data whose age azimuth cannot tell. Such data has no
 // replication offset, and no reliable checkpoint (a replication position that azimuth stores in the
 // data). The checkpoint is either missing, or may be stale because Redis has refused to update it.
-// A voter must assume that refusal until a leader has told it otherwise.
+// A voter must assume that refusal until the first leader has told it otherwise.
 bool files_are_in_doubt(const World& world, const Electorate& electorate) {
   return std::ranges::any_of(electorate.voters, [&](const std::string& voter) {
     const std::size_t i = world.index_of(voter);
@@ -67,7 +67,8 @@ bool files_are_in_doubt(const World& world, const Electorate& electorate) {
     if (redis == nullptr || redis->data().bytes == 0 || world.checker.holdings().is_placed(i))
       return false;
     const GroupState* const state = world.node(i).state();
-    const bool is_untold = state != nullptr && state->members.checkpoints_from == kNoLimit;
+    const bool is_untold = state != nullptr && state->forks.size() <= 1 &&
+                           state->members.checkpoints_from == kNoLimit;
     return redis->data().checkpoint() == Position{} || world.has_refused_all_checkpoints() ||
            is_untold;
   });
