@@ -77,7 +77,7 @@ step fairness 180 fairness.py
 step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step short_lease 40 failover.py --only machine --lease-ms 300 --rounds 15
 step lost_machine 135 outages.py --only machine
-step partitions 90 outages.py --only cut --rounds 1 --jobs 5
+step partitions 90 outages.py --only cut --rounds 1 --jobs 6
 step power_cuts 90 outages.py --only power
 step own_write 45 outages.py --only reads --jobs 1 --rounds 1
 step sick_zones 320 sick_zones.py
