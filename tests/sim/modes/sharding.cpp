@@ -147,6 +147,12 @@ std::string Sharding::slots(std::size_t machine) const {
 void Sharding::begin_move(std::size_t key, std::size_t to_shard) {
   move_ = {key % kKeySlots, shard_of(key), to_shard};
   simulation_.trace(truth_.primaries[to_shard], "imports the slot of key " + std::to_string(key));
+  // A promoted replica may still have keys of a slot that its shard has given away. MIGRATE would
+  // refuse to overwrite them, so an operator deletes them first.
+  FakeRedis& target = primary_of(to_shard);
+  for (std::size_t each = move_->slot; each < kKeys; each += kKeySlots) {
+    if (const WriteId left = target.data().values[each]; left != 0) target.erase(left);
+  }
   spread({truth_.primaries[move_->from], truth_.primaries[to_shard]});
 }
 
