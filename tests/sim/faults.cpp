@@ -141,6 +141,7 @@ void Faults::part_sides(const std::vector<bool>& side, Time how_long) {
 
 void Faults::fill_disk(std::size_t machine, Time how_long) {
   world_.trace(machine, "disk is full");
+  world_.node(machine).disk().was_full = true;
   world_.node(machine).disk().room = world_.random.chance(0.5) ? Disk::Room::kNone : Disk::Room::kInPlace;
   mend_after(how_long, [this, machine] { world_.node(machine).disk().room = Disk::Room::kEnough; });
 }

@@ -56,21 +56,30 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
   return false;
 }
 
+// Returns whether checkpoints may be stale, for all that the voters know. Either Redis has refused
+// to update them, or a voter has no record that they were written. It may lack that record only if
+// the first primary has not told it yet, or if a full disk has cost it the file group.members.
+bool checkpoints_are_in_doubt(const World& world, const Electorate& electorate) {
+  const auto lacks_record = [&](const std::string& voter) {
+    const Node& node = world.node(world.index_of(voter));
+    const GroupState* const state = node.state();
+    return state != nullptr && state->members.checkpoints_from == kNoLimit &&
+           (state->forks.size() <= 1 || node.disk().was_full);
+  };
+  return world.has_refused_all_checkpoints() ||
+         std::ranges::any_of(electorate.voters, lacks_record);
+}
+
 // Returns whether a voter has restarted with data whose age azimuth cannot tell. Such data has no
 // replication offset, and no reliable checkpoint (a replication position that azimuth stores in the
-// data). The checkpoint is either missing, or may be stale because Redis has refused to update it.
-// A voter must assume that refusal until the first leader has told it otherwise.
+// data).
 bool files_are_in_doubt(const World& world, const Electorate& electorate) {
   return std::ranges::any_of(electorate.voters, [&](const std::string& voter) {
     const std::size_t i = world.index_of(voter);
     const FakeRedis* const redis = world.server(i).redis();
     if (redis == nullptr || redis->data().bytes == 0 || world.checker.holdings().is_placed(i))
       return false;
-    const GroupState* const state = world.node(i).state();
-    const bool is_untold = state != nullptr && state->forks.size() <= 1 &&
-                           state->members.checkpoints_from == kNoLimit;
-    return redis->data().checkpoint() == Position{} || world.has_refused_all_checkpoints() ||
-           is_untold;
+    return redis->data().checkpoint() == Position{} || checkpoints_are_in_doubt(world, electorate);
   });
 }
 

@@ -58,8 +58,9 @@ class Disk {
 
   std::map<std::string, std::shared_ptr<Inode>> inodes;
   Room room = Room::kEnough;
-  Time sync_takes = 0;   // the duration of each fsync
-  Time hangs_until = 0;  // no fsync ends before this time
+  bool was_full = false;  // at any time in this run
+  Time sync_takes = 0;    // the duration of each fsync
+  Time hangs_until = 0;   // no fsync ends before this time
   // Counts the slow fsyncs that have blocked azimuth's control thread, instead of running on a
   // background thread.
   unsigned blocking_syncs = 0;
