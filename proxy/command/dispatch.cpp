@@ -166,16 +166,13 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   // also needs one if SELECT is renamed, because the handshake uses the original name.
   const bool shared =
       wanted >= 0 && wanted < kSharedDatabasesMax && same_word(request.frame.args[0], row.name);
-  const bool binds = !client.pinned() && !shared;
-  if (binds) worker.backend().pool().lend(client).bind_to_owner();
-  const auto then = [&worker, &client, wanted, binds,
+  if (!client.pinned() && !shared) worker.backend().pool().lend(client).bind_to_owner();
+  const auto then = [&worker, &client, wanted,
                      changes = LoginRule::changes()](const std::string& reply) {
     if (!reply.starts_with('-')) {
       client.session.db = wanted;
       worker.backend().pool().renew_identity(client);
       client.identity->selected = {worker.now_ms(), changes};
-    } else if (binds) {
-      client.keep_dedicated = false;  // the database is the same as before
     }
     answer(worker, client, reply);
   };

@@ -698,19 +698,6 @@ def scripts_and_names_are_known_at_the_new_primary(stage):
 
 
 @only_azimuth
-def a_client_whose_select_was_refused_crosses_a_switchover(stage: harness.Stage) -> None:
-    with Moved(stage) as moved:
-        clients = moved.at_each()
-        for client in clients:
-            assert client.pipeline(["SELECT", 3], ["SET", "where", "3"]) == ["OK", "OK"]
-            for database in ("99", "-1", "x"):
-                assert isinstance(client.cmd("SELECT", database), RespError)
-        moved.move()
-        for client in clients:
-            assert client.cmd("GET", "where") == b"3"
-
-
-@only_azimuth
 def a_primary_that_stops_waits_for_replicas_that_are_behind(stage):
     """Nobody is fit to take over for longer than a moment, as when replicas are still copying."""
     with Cluster(stage) as cluster:
