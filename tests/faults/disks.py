@@ -155,6 +155,12 @@ def save(node: ClusterNode) -> None:
         wait_until(lambda: client.cmd("SAVE") == "OK", what=f"a snapshot at {node.id}")
 
 
+def wait_noted(node: ClusterNode, name: str, replid: str) -> None:
+    """Waits until the file `name` in the node's data_dir lists the replication id."""
+    file = pathlib.Path(node.data_dir, name)
+    wait_until(lambda: file.exists() and replid in file.read_text(), 60, name)
+
+
 def wait_appending(nodes: Sequence[ClusterNode]) -> None:
     """Waits until each node's Redis writes to an append-only file that a restart would load."""
     def appends(node: ClusterNode) -> bool:

@@ -13,7 +13,7 @@ import signal
 import subprocess
 
 from disks import (AWAITS_ALL, OLD_RDB, boot, copy_of, cut_power, owning_cluster, put_back, save, shut_down,
-                   wait_checkpointed, with_quorum)
+                   wait_appending, wait_checkpointed, wait_noted, with_quorum)
 from kept import finding, in_snapshot, others, snapshots
 from splits import (MergingCluster, Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge,
                     wait_settled)
@@ -35,11 +35,6 @@ def assert_nothing_kept(cluster: Cluster) -> None:
 def wait_copied(primary: ClusterNode, *nodes: ClusterNode) -> None:
     written = int(primary.redis_info("master_repl_offset"))
     wait_until(lambda: all(int(node.redis_info("master_repl_offset")) >= written for node in nodes), 60, "replicated")
-
-
-def wait_noted(node: ClusterNode, name: str, replid: str) -> None:
-    file = pathlib.Path(node.data_dir, name)
-    wait_until(lambda: file.exists() and replid in file.read_text(), 60, name)
 
 
 def elect(node: ClusterNode) -> None:
@@ -101,6 +96,27 @@ def a_tail_of_only_checkpoints_is_no_tail(stage: Stage) -> None:
 
 
 # --- other members -------------------------------------------------------------------------------
+
+@only_azimuth
+def a_stop_of_all_just_after_a_switchover_keeps_nothing(stage: Stage) -> None:
+    """The second time, the last leader's merge.past lacks its epoch, as after a crash or under release 0.6.0."""
+    with Cluster(stage, redis=AOF) as cluster:
+        for is_outdated in (False, True):
+            heir = others(cluster, primary_with_aof(cluster))[0]
+            wait_appending(cluster.nodes)
+            past = pathlib.Path(heir.data_dir, "merge.past")
+            earlier = past.read_bytes()
+            cluster.lead_by(heir.id)
+            ask(heir, "INCR n")
+            wait_checkpointed(cluster.members(), heir)
+            replid = heir.redis_info("master_replid")
+            shut_down([*others(cluster, heir), heir])
+            assert replid in past.read_text()
+            if is_outdated:
+                past.write_bytes(earlier)
+            boot(cluster.nodes)
+            assert_nothing_kept(cluster)
+
 
 @only_azimuth
 def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:

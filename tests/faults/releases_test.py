@@ -30,7 +30,7 @@ from typing import Any
 from config_command import config, config_soon, durability_at, recorded_changes, setting_at, wait_value
 from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut_power, force,
                    members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed,
-                   wait_written)
+                   wait_noted, wait_written)
 from habits import ALL, SWITCHOVER, Crowd
 from splits import Split, ask, at_redis, filed, losers_of, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
@@ -587,6 +587,9 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             wait_marked([node for node in cluster.nodes if marks and node.binary == old], primary)
             if primary.binary == new or not marks:
                 wait_until(lambda: "checkpoints_from" in members_file(primary), what="checkpoints")
+            # A leader of 0.6.0 saves its epoch there half a second late, and needs it if it restarts as 0.6.0.
+            if primary.binary == next_binaries[0] == old and not marks:
+                wait_noted(primary, "merge.past", primary.redis_info("master_replid"))
             shut_down(primary_last(cluster))
             boot_with(cluster, *next_binaries)
             ledger.check(wait_settled(cluster))
@@ -594,8 +597,8 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             # Only a downgrade to a release without checkpoints may leave snapshots behind. That release expects
             # append-only files to be described by the file aof.mark, which is missing after a downgrade. It therefore
             # treats the data as being of unknown origin, and saves a snapshot of it.
-            logs = [node.log()[-4000:] for node in cluster.nodes]
-            assert not kept or (marks and next_binaries == [old]), "\n".join([f"{leader} led: {kept}", *logs])
+            assert not kept or (marks and next_binaries == [old]), "\n".join(
+                [f"{leader} led, then {next_binaries}: {kept}", *(node.log()[-4000:] for node in cluster.nodes)])
             for file in kept:
                 file.unlink()
 

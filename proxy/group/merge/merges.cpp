@@ -145,10 +145,9 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
   apply(settings);
   const std::optional<GroupState>& saved = membership.saved;
-  if (saved && saved->leader == saved->node && !saved->forks.empty() &&
-      saved->forks.back().epoch == saved->accepted) {
-    custody_.on_lead(saved->forks);
-  }
+  const bool led = saved && saved->leader == saved->node && !saved->forks.empty() &&
+                   saved->forks.back().epoch == saved->accepted;
+  if (led) custody_.on_lead(saved->forks);
   if (pending_) reign_.tails_at_start = merge::pending_tails(data_dir_);
   if (saved) notes_.text = directory_.read(saved::kPast);
   past_ = merge::past_from(notes_.text).value_or(past_);
@@ -156,7 +155,8 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
   // last shutdown. Keep that offset only in memory from now on. A value left in merge.past would be
   // wrong once Redis is a primary again.
   notes_.seen = std::exchange(past_.ended, {});
-  if (saved && past_.history.empty()) past_.history = saved->forks;
+  // Nothing waits for merge.past, so it may lack the last epoch. A leader's own fork table has it.
+  if (led || (saved && past_.history.empty())) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
 
@@ -287,8 +287,11 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
       past_.origin = notes_.claimed;
       notes_.tells = true;
     }
-    if (redis.done != OrderKind::kFence && redis.done_epoch == wanted.epoch)
+    const bool is_joined = redis.done != OrderKind::kFence && redis.done_epoch == wanted.epoch;
+    if (is_joined && past_.history != sight.forks) {
       past_.history = sight.forks;
+      notes_.asked = kNever;  // so that it is saved at once, and not after the next poll of Redis
+    }
   }
   const std::vector<Fork>& led = custody_.reign().forks;
   if (led.empty()) notes_.seen = {};
@@ -298,10 +301,10 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   if (wanted.kind == OrderKind::kLead || (redis.alive && !redis.fenced)) notes_.fenced = {};
   const bool stands = redis.done == OrderKind::kFence && redis.done_epoch != 0 && !redis.spared;
   if (stands && notes_.fenced.replid != redis.replid) notes_.fenced = {redis.replid, redis.offset};
-  if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
   // Do not wait for a running write of merge.past, because this thread must keep renewing the
   // primary's lease.
   if (notes_.writer.valid() && !has_ended(notes_.writer)) return;
+  if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
   if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
   if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
     return;
