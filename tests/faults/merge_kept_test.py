@@ -119,6 +119,34 @@ def a_stop_of_all_just_after_a_switchover_keeps_nothing(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_replica_that_is_ahead_keeps_a_snapshot_if_the_leader_has_not_noted_its_new_history(stage: Stage) -> None:
+    """The leader begins a new fork table from its AOF, and the nodes crash before merge.past is saved."""
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = primary_with_aof(cluster)
+        wait_appending(cluster.nodes)
+        behind, ahead = others(cluster, primary)
+        shut_down([behind])
+        ask(primary, "SET k ahead")
+        wait_checkpointed([primary, ahead], primary)
+        shut_down([ahead, primary])
+        files = [pathlib.Path(node.data_dir, "merge.past") for node in (behind, primary)]
+        earlier = {file: file.read_bytes() for file in files}
+        primary.start()  # only for its vote
+        boot([behind])
+        elect(behind)
+        wait_checkpointed([behind], behind)
+        behind.kill()
+        primary.kill()
+        for file, text in earlier.items():
+            file.write_bytes(text)
+        primary.start()
+        behind.start()
+        cluster.write(behind, "n", "1")
+        boot([ahead])
+        assert in_snapshot(ahead, "GET k") == b"ahead"
+
+
+@only_azimuth
 def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
     with MergingCluster(stage, members=2, witnesses=1) as cluster:
         cluster.wait_whole()

@@ -155,8 +155,11 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
   // last shutdown. Keep that offset only in memory from now on. A value left in merge.past would be
   // wrong once Redis is a primary again.
   notes_.seen = std::exchange(past_.ended, {});
-  // Nothing waits for merge.past, so it may lack the last epoch. A leader's own fork table has it.
-  if (led || (saved && past_.history.empty())) past_.history = saved->forks;
+  // Nothing waits for merge.past, so it may lack a leader's last epoch. A new fork table does not
+  // replace the history, though, because its origin may still have to be derived from the old one.
+  const bool continues =
+      led && !past_.history.empty() && epoch_of(saved->forks, past_.history.back().replid) != 0;
+  if (continues || (saved && past_.history.empty())) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
 
