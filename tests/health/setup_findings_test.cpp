@@ -14,7 +14,7 @@
 namespace azimuth::setup_findings_test {
 namespace {
 
-using Catch::Matchers::Contains;
+using Catch::Contains;
 using Overrides = std::vector<std::string>;
 
 constexpr const char* kQuorum = "listen.0.durability=quorum";
