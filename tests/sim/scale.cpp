@@ -154,14 +154,15 @@ class Crowd {
   std::uint64_t bytes_ = 0, packets_ = 0, falsely_dead_ = 0, falsely_suspected_ = 0;
 };
 
-// Small groups are measured more often, so that a percentile says something.
+// Small groups are measured more often, because they cost less. Large ones need several starts too:
+// the time until the last node knows all others varies tenfold.
 struct Effort {
   unsigned crowds, deaths;
 };
 Effort effort_for(unsigned nodes) {
   if (nodes <= 10) return {200, 1};
   if (nodes <= 100) return {20, 5};
-  return nodes <= 1000 ? Effort{2, 5} : Effort{1, 3};
+  return nodes <= 1000 ? Effort{11, 1} : Effort{1, 3};
 }
 
 double percentile(std::vector<double>& values, double share) {
@@ -194,10 +195,12 @@ bool measure(unsigned nodes, double loss, std::uint64_t seed) {
   }
   const double node_hours =
       static_cast<double>(nodes) * effort.crowds * static_cast<double>(kSteadyFor) / 3.6e9;
-  std::printf("| %u | %.0f %% | %.1f s | %.0f ms | %.0f ms | %.0f | %.1f | %llu | %llu in %.1f |\n",
-              nodes, loss * 100, percentile(met, 0.5), percentile(found, 0.5),
-              percentile(found, 0.99), bytes, packets, static_cast<unsigned long long>(suspected),
-              static_cast<unsigned long long>(declared), node_hours);
+  std::printf(
+      "| %u | %.0f %% | %.1f s | %.1f s | %.0f ms | %.0f ms | %.0f | %.1f | %llu | %llu in %.1f "
+      "|\n",
+      nodes, loss * 100, percentile(met, 0.5), percentile(met, 1), percentile(found, 0.5),
+      percentile(found, 0.99), bytes, packets, static_cast<unsigned long long>(suspected),
+      static_cast<unsigned long long>(declared), node_hours);
   std::fflush(stdout);
   return all_found && (loss > 0 || declared == 0);
 }
@@ -206,10 +209,10 @@ bool measure(unsigned nodes, double loss, std::uint64_t seed) {
 
 void print_scale_head() {
   std::printf(
-      "| nodes | loss | all know all (p50) | a death is known, p50 | p99 | bytes per node and "
-      "second "
-      "| packets | suspected in vain | declared dead in vain, in node hours |\n"
-      "| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n");
+      "| nodes | loss | all know all, p50 | worst | a death is known, p50 | p99 "
+      "| bytes per node and second | packets "
+      "| suspected in vain | declared dead in vain, in node hours |\n"
+      "| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n");
 }
 
 bool measure_scale(unsigned nodes, std::uint64_t seed) {
