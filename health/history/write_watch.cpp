@@ -10,7 +10,9 @@
 namespace azimuth::history {
 namespace {
 
-constexpr int kCommandsReadMax = 32;
+// Each piece of the stream, and each millisecond, allows this many more commands to be read.
+constexpr std::uint64_t kCommandsAllowedEach = 32;
+constexpr std::uint64_t kCommandsAllowedMax = 4096;  // unused allowance adds up to this
 // Until this long after the mark before it, the latest mark moves on with each write.
 constexpr std::int64_t kWriteMarksApartMs = 1000;
 
@@ -31,21 +33,43 @@ WriteWatch::WriteWatch(Position begin, std::vector<WriteMark> earlier)
     : begin_(begin), marks_(std::move(earlier)) {}
 
 void WriteWatch::on_stream(Instant now, std::uint64_t offset, std::string_view bytes) {
+  const std::uint64_t passed_ms = ms_until(now, std::exchange(read_at_, now));
+  allowed_ = std::min(allowed_ + kCommandsAllowedEach * (1 + passed_ms), kCommandsAllowedMax);
+  const bool follows = std::exchange(seen_, offset) == offset - bytes.size();
+  if (cut_ && (!follows || cut_->is_overdue(now))) cut_.reset();
   std::optional<WriteMark> latest;
-  for (int read = 0; read < kCommandsReadMax; ++read) {
-    const std::size_t size = merge::parse_command(bytes, words_);
-    if (size == merge::kMalformed || (size == 0 && words_.size() < 2)) break;
-    if (is_write_of_client(words_)) latest = WriteMark{offset - bytes.size() + 1, checkpoint_};
-    if (size == 0) break;
-    if (equal_ignoring_case(words_[0], "flushall") || equal_ignoring_case(words_[0], "flushdb"))
-      flushed_at_ = offset - bytes.size() + 1;
-    if (const auto stored = merge::stored_by(words_);
-        stored && stored->position.epoch == begin_.epoch)
-      checkpoint_ = stored->position.offset;
+  if (cut_) {
+    bytes = cut_->take(bytes);
+    if (!cut_->has_ended()) return;
+    read(cut_->offset(), cut_->head(), latest);
+    cut_.reset();
+  }
+  for (; allowed_ != 0 && !bytes.empty(); --allowed_) {
+    const std::uint64_t at = offset - bytes.size() + 1;
+    const std::size_t size = read(at, bytes, latest);
+    if (size == 0) cut_.emplace(now, at).take(bytes);
+    if (size == 0 || size == merge::kMalformed) break;
     bytes.remove_prefix(size);
   }
-  // The stream may still bring the end of the term before.
-  if (latest && latest->offset > begin_.offset) add(now, *latest);
+  // The stream may still bring the end of the term before. A cut command is read twice.
+  if (!latest || latest->offset <= begin_.offset) return;
+  if (marks_.empty() || marks_.back().offset != latest->offset) add(now, *latest);
+}
+
+// Reads the command at the beginning of `bytes`, whose first byte has the offset `at`. Sets
+// `latest` if it is a client's write. Returns the same as merge::parse_command().
+std::size_t WriteWatch::read(std::uint64_t at, std::string_view bytes,
+                             std::optional<WriteMark>& latest) {
+  const std::size_t size = merge::parse_command(bytes, words_);
+  if (size == merge::kMalformed || (size == 0 && words_.size() < 2)) return size;
+  if (is_write_of_client(words_)) latest = WriteMark{at, checkpoint_};
+  if (size == 0) return size;
+  if (equal_ignoring_case(words_[0], "flushall") || equal_ignoring_case(words_[0], "flushdb"))
+    flushed_at_ = at;
+  if (const auto stored = merge::stored_by(words_);
+      stored && stored->position.epoch == begin_.epoch)
+    checkpoint_ = stored->position.offset;
+  return size;
 }
 
 void WriteWatch::add(Instant now, WriteMark mark) {

@@ -1,8 +1,9 @@
 // Finds writes of clients in a primary's replication stream. An offset alone shows no write, since
 // pings, checkpoints, messages and expiry move it too.
 //
-// Invariant: each mark stands for a real write. Writes may be missed, because only the beginning of
-// each piece of the stream is read, which keeps the cost low under load. Pure.
+// Invariant: each mark stands for a real write. Writes and checkpoints may be missed, which keeps
+// the cost low under load: the watch loses its place beyond some 32,000 commands a second or 4,000
+// at once, and in a cut command of many words. It goes on when a piece begins with a command. Pure.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/history/cut_command.h"
 #include "health/history/facts.h"
 #include "health/merge/command.h"
 
@@ -29,6 +31,7 @@ class WriteWatch {
   std::uint64_t flushed_at() const { return flushed_at_; }
 
  private:
+  std::size_t read(std::uint64_t at, std::string_view bytes, std::optional<WriteMark>& latest);
   void add(Instant now, WriteMark mark);
 
   Position begin_;
@@ -36,6 +39,10 @@ class WriteWatch {
   std::uint64_t flushed_at_ = 0;
   std::vector<WriteMark> marks_;
   std::optional<Instant> added_at_;  // when this object last added a mark
+  Instant read_at_{};                // when the last piece came
+  std::uint64_t allowed_ = 0;        // how many more commands may be read
+  std::uint64_t seen_ = 0;           // where the last piece ended
+  std::optional<CutCommand> cut_;    // the command that goes on behind `seen_`
   merge::Words words_;               // kept only for its memory
 };
 

@@ -540,6 +540,65 @@ TEST_CASE("history: only a client's write leaves a mark") {
   CHECK(watch.marks() == std::vector<WriteMark>{{2000, 100, 0}});
 }
 
+TEST_CASE("history: writes and checkpoints are found wherever the stream is cut") {
+  const std::string write = merge::encode({"INCR", "n"});
+  std::string echo;  // a message that quotes writes is still no write
+  for (int i = 0; i < 100; ++i) echo += write;
+  const std::string before =
+      merge::encode({"SET", "k", std::string(3000, 'v'), "PXAT", "1"}) +
+      merge::encode(load_checkpoint_library(to_text(Checkpoint{1, {4, 100}, "id", 100})));
+  const std::string stream = before + write + merge::encode({"PUBLISH", "c", echo});
+  for (std::size_t piece = 1; piece <= stream.size(); ++piece) {
+    CAPTURE(piece);
+    WriteWatch watch({4, 100});
+    for (std::size_t at = 0; at < stream.size(); at += piece) {
+      const std::string_view bytes = std::string_view(stream).substr(at, piece);
+      watch.on_stream({}, 100 + at + bytes.size(), bytes);
+    }
+    REQUIRE_FALSE(watch.marks().empty());
+    REQUIRE(watch.marks().back() == WriteMark{101 + before.size(), 100, 0});
+  }
+}
+
+TEST_CASE("history: bytes that only begin like a command hide no later write") {
+  const std::string write = merge::encode({"INCR", "n"});
+  for (const std::string_view junk :
+       {"text\r\n", "0\r\n", "2\r\n:1\r\n", "12345678901234567890", "65\r\n$500000\r\n"}) {
+    CAPTURE(junk);
+    WriteWatch watch({4, 100});
+    watch.on_stream({}, 101, "*");
+    watch.on_stream({}, 101 + junk.size(), junk);
+    watch.on_stream({}, 101 + junk.size() + write.size(), write);
+    CHECK(watch.marks().size() == 1);
+  }
+}
+
+TEST_CASE("history: a value that looks like a huge command hides writes only for a second") {
+  const std::string write = merge::encode({"INCR", "n"}), text = "*1\r\n$500000000\r\n";
+  WriteWatch watch({4, 100});
+  watch.on_stream({0}, 1000, text);
+  watch.on_stream({1001}, 1000 + write.size(), write);
+  CHECK(watch.marks().size() == 1);
+}
+
+TEST_CASE("history: a burst of writes hides no checkpoint, and a flood is only sampled") {
+  const std::string write = merge::encode({"INCR", "n"});
+  std::string burst;
+  for (int i = 0; i < 1000; ++i) burst += write;
+  burst += merge::encode(set_checkpoint_key(to_text({1, {4, 100}, "id", 100}))) + write;
+  WriteWatch watch({4, 100});
+  std::uint64_t end = 100;
+  const auto is_read_whole = [&](Instant now) {
+    watch.on_stream(now, end += burst.size(), burst);
+    return watch.marks().back().offset == end - write.size() + 1;
+  };
+  CHECK(is_read_whole({5000}));
+  CHECK(watch.marks().back().checkpoint == 100);
+  for (int i = 0; i < 10; ++i) is_read_whole({5000});
+  CHECK_FALSE(is_read_whole({5000}));
+  CHECK(is_read_whole({5100}));
+}
+
 TEST_CASE("history: a node's restart adds no time between two writes") {
   WriteWatch watch({4, 0}, {{100, {}, 0}, {200, {}, 5000}});
   const std::string write = merge::encode({"INCR", "n"});

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "conf/defects.h"
-#include "health/history/write_watch.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -51,6 +50,7 @@ void QuorumOnlyKeeper::lead(const GroupView& view) {
   const Fork* const fork = core.fork_of(view.epoch);
   if (stage_ != Stage::kOnlyQuorum || term_ || !view.leader_ready || fork == nullptr) return;
   begin_.offset = fork->begin;
+  writes_ = history::WriteWatch(begin_);
   term_ = {view.epoch, history::lineage_of(fork->replid), core.settings.node};
   file_.replace(std::format("{} {} {}\n", term_->epoch, term_->lineage, core.state.intact_run_id));
 }
@@ -93,9 +93,8 @@ void QuorumOnlyKeeper::on_stream(std::uint64_t loop_ms, std::uint64_t offset,
   if (stage_ != Stage::kOnlyQuorum || !term_) return;
   const std::uint64_t awaited_ms = lease_.copies_awaited_ms.load();
   if (awaited_ms != 0 && loop_ms < awaited_ms + kQuorumWriteRunsWithinMs) return;
-  history::WriteWatch writes(begin_);
-  writes.on_stream(clock_now(), offset, bytes);
-  if (!writes.marks().empty())
+  writes_.on_stream(clock_now(), offset, bytes);
+  if (!writes_.marks().empty())
     on_async(clock_now(), begin_.epoch,
              "Redis has run a write for which no client awaits a quorum");
 }

@@ -13,6 +13,7 @@
 
 #include "conf/settings.h"
 #include "health/history/quorum_only.h"
+#include "health/history/write_watch.h"
 #include "health/leadership/leadership.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/data_dir/background_file.h"
@@ -59,6 +60,7 @@ class QuorumOnlyKeeper {
   // The Redis process of the term that was read from the file, until Redis has answered.
   std::string unwatched_run_id_;
   Position begin_;                 // of the last epoch that this process has led
+  history::WriteWatch writes_;     // of that epoch, while no client awaits a quorum
   Stage stage_ = Stage::kSettled;  // of that epoch
 };
 
