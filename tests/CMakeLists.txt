@@ -44,7 +44,11 @@ endif()
 
 # Small programs that are built together, so that no core waits.
 add_custom_target(small_programs)
-azimuth_build_entry(small_programs 620 ${compiler_share})
+set(rank_small 620)
+if(build STREQUAL "dev")
+  set(rank_small 800)  # unit_health takes a quarter of an hour here, and would else run alone at the end
+endif()
+azimuth_build_entry(small_programs ${rank_small} ${compiler_share})
 
 add_library(source_tree STATIC source_tree.cpp)
 target_link_libraries(source_tree PRIVATE azimuth_flags)
