@@ -181,6 +181,7 @@ void Observer::watch_term(const Sight& sight) {
   const GroupView& view = sight.view;
   if (sight.saved.promised > sight.saved.accepted) voted_in_ = sight.saved.promised;
   diverged_ = sight.redis.diverged || (diverged_ && sight.redis.done != OrderKind::kFollow);
+  reported_.on_round(sight.now);
   if (const ConsensusState::News& news = core.news; news.ready) {
     reported_.on_renewal({news.epoch, news.leader_boot, news.asked_ms, news.offset,
                           news.valid_until - core.times.grant});

@@ -18,6 +18,8 @@ class ReportedOffsets {
     Instant arrived{};
   };
 
+  // Call in each round of the node, before on_renewal(). A freeze shows as a gap.
+  void on_round(Instant now);
   // Takes a renewal of a primary that is ready. Repeated and overtaken ones are ignored.
   void on_renewal(const Renewal& renewal);
   // Returns the last time at which the primary of `epoch` is known to have reported no more than
@@ -26,7 +28,10 @@ class ReportedOffsets {
   std::optional<Instant> last_within(std::uint64_t epoch, std::uint64_t offset) const;
 
  private:
+  Instant round_ = kNever;
+  Instant frozen_{}, thawed_{};  // the rounds around the last gap
   Renewal last_;
+  bool is_dated_ = false;  // `last_.arrived` is known, and not only bounded by `frozen_`
   std::deque<OffsetTrail::Sample> rises_;  // of the epoch of `last_`, oldest first
 };
 

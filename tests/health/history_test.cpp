@@ -349,6 +349,34 @@ TEST_CASE("history: the time in doubt begins at the last new offset that the suc
   CHECK(reported.last_within(4, 500).value() < Instant{5900});
 }
 
+TEST_CASE("history: the first renewals of a primary count from the start of a freeze") {
+  ReportedOffsets reported;
+  const auto renew = [&](std::uint64_t asked_ms, std::uint64_t offset, std::int64_t arrived_ms) {
+    reported.on_round(Instant{arrived_ms});
+    reported.on_renewal({4, 2, asked_ms, offset, Instant{arrived_ms}});
+  };
+  reported.on_round(Instant{3000});
+  SECTION("of a new epoch") { reported.on_renewal({3, 2, 100, 50, Instant{3000}}); }
+  SECTION("after its restart") { reported.on_renewal({4, 1, 9000, 50, Instant{3000}}); }
+  reported.on_round(Instant{60'000});
+  renew(200, 100, 60'001);
+  renew(400, 200, 60'002);
+  CHECK(reported.last_within(4, 200) == Instant{3000});
+  renew(57'000, 300, 60'200);
+  renew(57'200, 400, 60'400);
+  CHECK(reported.last_within(4, 400) == Instant{60'400});
+}
+
+TEST_CASE("history: with a long lease, a renewal is dated too early by at most one round") {
+  ReportedOffsets reported;
+  for (std::uint64_t ms = 1000; ms <= 60'000; ms += 1000) {
+    const Instant now{static_cast<std::int64_t>(ms)};
+    reported.on_round(now);
+    reported.on_renewal({4, 1, ms, ms, now});
+  }
+  CHECK(reported.last_within(4, 60'000).value() >= Instant{59'000});
+}
+
 TEST_CASE_METHOD(Failover, "history: a hand-over is a switchover only if it was completed") {
   began.handed_over = GENERATE(false, true);
   began.vacant_ms = 2500;
