@@ -4,9 +4,7 @@
 #include "health/base/numbers.h"
 
 namespace azimuth::merge {
-namespace {
 
-// Reads a line such as "$12\r\n". Returns its size, 0 if it is incomplete, or kMalformed.
 std::size_t parse_length(std::string_view bytes, char sign, std::uint32_t& length) {
   constexpr std::size_t kLineBytesMax = 13;
   if (bytes.empty()) return 0;
@@ -15,8 +13,6 @@ std::size_t parse_length(std::string_view bytes, char sign, std::uint32_t& lengt
   if (end == std::string_view::npos) return bytes.size() < kLineBytesMax ? 0 : kMalformed;
   return read_number(bytes.substr(1, end - 1), length) ? end + 2 : kMalformed;
 }
-
-}  // namespace
 
 std::size_t parse_command(std::string_view bytes, Words& words) {
   words.clear();

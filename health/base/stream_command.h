@@ -12,6 +12,9 @@ namespace azimuth::merge {
 using Words = std::vector<std::string_view>;
 
 inline constexpr std::size_t kMalformed = SIZE_MAX;
+// Reads the number of a line such as "$12\r\n", which must begin with `sign`. Returns the line's
+// size: 0 if it is incomplete, or kMalformed.
+std::size_t parse_length(std::string_view bytes, char sign, std::uint32_t& length);
 // Reads the first command of `bytes` into `words` and returns its size: 0 if it is incomplete, or
 // kMalformed if it is not an array of at least one bulk string.
 std::size_t parse_command(std::string_view bytes, Words& words);

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/base/numbers.h"
+#include "health/base/stream_command.h"
 
 namespace azimuth::history {
 
@@ -29,11 +29,9 @@ std::string_view CutCommand::take(std::string_view bytes) {
 
 // Uses `line_` up once it is complete, as in "$12\r\n". Returns false if it is no such line.
 bool CutCommand::read_line() {
-  constexpr std::size_t kLineBytesMax = 13;
-  if (line_.front() != (is_counted_ ? '$' : '*')) return false;
-  if (!line_.ends_with("\r\n")) return line_.size() < kLineBytesMax;
   std::uint32_t number = 0;
-  if (!read_number(std::string_view(line_).substr(1, line_.size() - 3), number)) return false;
+  const std::size_t size = merge::parse_length(line_, is_counted_ ? '$' : '*', number);
+  if (size == 0 || size == merge::kMalformed) return size == 0;
   line_.clear();
   if (std::exchange(is_counted_, true)) {
     bytes_left_ = std::size_t{number} + 2;
