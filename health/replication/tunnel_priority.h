@@ -6,7 +6,10 @@
 //   - Its *patience* shrinks while the line is full, and grows while it is behind with room. So a
 //     short stall is bridged. After a longer one the backlog is the replica's, and is *excused*: it
 //     does not count, and a quarter of what the tunnel reads goes to pay it off (I17).
-//   - Its *priority* shrinks while it is behind with room, and is restored when it is not behind.
+//   - Its *priority* shrinks while it holds writes with room, and is restored when it need not hold
+//     them. Soon after it is used up, the backlog is *tolerated*: it stays the worker's doing, but
+//     is paid off like an excused one. That happens at most once in kTunnelToleranceGap, since the
+//     writers that never wait may be outrunning the tunnel. Without priority it holds no write.
 // Nothing counts before the tunnel has caught up once, so a copy holds no write (I14).
 //
 // Pure; one for each tunnel.
@@ -22,6 +25,7 @@ namespace azimuth {
 inline constexpr std::uint64_t kTunnelBehindBytes = 512 * kKiB;
 inline constexpr Duration kTunnelPatienceMax = milliseconds(50);
 inline constexpr Duration kTunnelPriorityMax = milliseconds(500);
+inline constexpr Duration kTunnelToleranceGap = seconds(5);
 
 class TunnelPriority {
  public:
@@ -29,8 +33,9 @@ class TunnelPriority {
   // `offset` is how far it has read, and Redis has written `unread_bytes` beyond that.
   void on_change(Instant now, std::uint64_t offset, std::uint64_t unread_bytes, bool line_is_full);
 
-  // The offset from which the backlog counts.
+  // The offsets from which the backlog is the worker's doing, and from which it holds writes.
   std::uint64_t excused_offset() const { return offset_ + excused_bytes_; }
+  std::uint64_t tolerated_offset() const { return offset_ + tolerated_bytes_; }
   bool is_behind() const { return behind_; }
   // Unless something changes, a backlog until this time is the worker's doing, not the replica's.
   Instant blames_worker_until() const;
@@ -38,9 +43,11 @@ class TunnelPriority {
   Instant holds_writes_until() const;
 
  private:
-  Instant changed_{};
+  Instant changed_{}, tolerates_from_{};
   std::uint64_t offset_ = 0, excused_bytes_ = 0;
+  std::uint64_t tolerated_bytes_ = 0;  // includes the excused ones
   Duration patience_ = kTunnelPatienceMax, priority_{};
+  bool wants_hold_ = false;  // it is behind by more than is tolerated
   bool behind_ = false, full_ = false, has_caught_up_ = false;
 };
 

@@ -18,13 +18,17 @@ namespace azimuth {
 
 class TunnelBoard {
  public:
+  // Until `until_ms`, what Redis has written beyond `offset` counts.
+  struct Backlog {
+    std::atomic<std::uint64_t> offset{0}, until_ms{0};
+  };
   struct Row {
     std::atomic<bool> taken{false};
-    std::atomic<std::uint64_t> offset{0}, blames_worker_until_ms{0}, holds_writes_until_ms{0};
+    Backlog blames_worker, holds_writes;
   };
   struct GiveBack {
     void operator()(Row* row) const {
-      row->blames_worker_until_ms = row->holds_writes_until_ms = 0;
+      row->blames_worker.until_ms = row->holds_writes.until_ms = 0;
       row->taken = false;
     }
   };
@@ -47,17 +51,18 @@ class TunnelBoard {
 
   // Return the largest backlog in bytes that is the workers' doing, and that may hold writes.
   std::uint64_t workers_backlog(std::uint64_t now_ms) const {
-    return backlog(&Row::blames_worker_until_ms, now_ms);
+    return backlog(&Row::blames_worker, now_ms);
   }
   std::uint64_t urgent_backlog(std::uint64_t now_ms) const {
-    return backlog(&Row::holds_writes_until_ms, now_ms);
+    return backlog(&Row::holds_writes, now_ms);
   }
 
  private:
-  std::uint64_t backlog(std::atomic<std::uint64_t> Row::* until_ms, std::uint64_t now_ms) const {
+  std::uint64_t backlog(Backlog Row::* kind, std::uint64_t now_ms) const {
     std::uint64_t least = UINT64_MAX;
     for (const Row& row : rows_) {
-      if (now_ms < (row.*until_ms).load()) least = std::min(least, row.offset.load());
+      const Backlog& each = row.*kind;
+      if (now_ms < each.until_ms.load()) least = std::min(least, each.offset.load());
     }
     return beyond(least);
   }

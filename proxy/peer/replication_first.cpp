@@ -64,9 +64,10 @@ void ReplicationFirst::Tunnel::on_change(const ReplicationFirst& gate, std::uint
   // the line, mostly by compressing, would count as a stall of the replica.
   const Instant now{static_cast<std::int64_t>(monotonic_ns() / 1'000'000)};
   priority_.on_change(now, offset, gate.board_.beyond(offset), line_is_full);
-  place_->offset = priority_.excused_offset();
-  place_->blames_worker_until_ms = static_cast<std::uint64_t>(priority_.blames_worker_until().ms);
-  place_->holds_writes_until_ms = static_cast<std::uint64_t>(priority_.holds_writes_until().ms);
+  place_->blames_worker.offset = priority_.excused_offset();
+  place_->blames_worker.until_ms = static_cast<std::uint64_t>(priority_.blames_worker_until().ms);
+  place_->holds_writes.offset = priority_.tolerated_offset();
+  place_->holds_writes.until_ms = static_cast<std::uint64_t>(priority_.holds_writes_until().ms);
 }
 
 }  // namespace azimuth

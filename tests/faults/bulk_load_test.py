@@ -3,7 +3,7 @@
 The nodes compress at the highest level, so the primary's worker is the limit on any machine.
 tests/bench/flood.py measures the default settings, beside plain Redis.
 """
-# load: 30 s, 70 % of a core
+# load: 40 s, 90 % of a core
 import concurrent.futures
 import contextlib
 import random
@@ -106,6 +106,19 @@ def pipelines_at_the_primary_are_replicated_as_they_are_acknowledged(stage: Stag
 def large_values_are_too_with_several_workers(stage: Stage) -> None:
     with slow_to_compress(stage, workers=3, unix=False) as cluster:
         stays_replicated(cluster, True, PIPELINE_BYTES)
+
+
+@only_azimuth
+def a_load_catches_up_behind_a_value_that_takes_long_to_replicate(stage: Stage) -> None:
+    with slow_to_compress(stage, workers=3, unix=False) as cluster:
+        primary = cluster.wait_whole()
+        replicas = [node for node in cluster.nodes if node is not primary]
+        load = Load(PIPELINE_BYTES)
+        with load.at(primary), primary.client() as client:
+            load.goes_on_for(10)
+            alphabets = (bytes(random.Random(seed).sample(range(256), 256)) for seed in range(4))
+            assert client.cmd("SET", "large", b"".join(map(load.text.translate, alphabets))) == "OK"
+            wait_until(lambda: statistics.median(lags_in_bytes(load, replicas)) <= LAG_BYTES_MAX, 90, "it catches up")
 
 
 @only_azimuth

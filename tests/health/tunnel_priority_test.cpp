@@ -18,23 +18,26 @@ struct Primary {
     return held;
   }
   bool step(std::uint64_t write, std::uint64_t read, bool is_full) {
-    const bool held = counts_until(priority.holds_writes_until());
-    if (!held) written += write;
+    const bool held = counts(priority.tolerated_offset(), priority.holds_writes_until());
+    written += never_held + (held ? 0 : write);
     offset = std::min(written, offset + read);
     if (!is_full || !was_full) priority.on_change(now, offset, backlog(), is_full);
     was_full = is_full;
     now.ms += 1;
     return held;
   }
-  bool counts_until(Instant until) const {
-    return now < until && written > priority.excused_offset() + kTunnelBehindBytes;
+  bool counts(std::uint64_t from, Instant until) const {
+    return now < until && written > from + kTunnelBehindBytes;
   }
-  bool blames_worker() const { return counts_until(priority.blames_worker_until()); }
+  bool blames_worker() const {
+    return counts(priority.excused_offset(), priority.blames_worker_until());
+  }
   std::uint64_t backlog() const { return written - offset; }
 
   TunnelPriority priority;
   Instant now{1'000'000};
   std::uint64_t written = 1000, offset = 1000;
+  std::uint64_t never_held = 0;  // the rate of the writers that are not bulk writers
   bool was_full = false;
 };
 
@@ -65,6 +68,36 @@ TEST_CASE("a huge value holds writes once, for a bounded time") {
   primary.written += 500 * kMiB;
   CHECK(primary.run(3000, 1000, kRead) <= kTunnelPriorityMax.ms);
   CHECK(primary.blames_worker());
+}
+
+TEST_CASE("a flood goes on behind a huge value, and pays its backlog off") {
+  Primary primary;
+  primary.run(1000, 4 * kRead, kRead);
+  primary.written += 100 * kMiB;
+  primary.run(600, 4 * kRead, kRead);
+  const std::uint64_t before = primary.written;
+  primary.run(1000, 4 * kRead, kRead);
+  CHECK(primary.written - before >= 740 * kRead);
+  CHECK(primary.blames_worker());
+  CHECK(primary.priority.is_behind());
+  primary.run(1500, 4 * kRead, kRead);
+  CHECK(primary.backlog() <= kTunnelBehindBytes + 4 * kRead);
+}
+
+TEST_CASE("all workers get time to release their writers between two waits") {
+  Primary primary;
+  primary.never_held = 10 * kRead;
+  primary.run(static_cast<int>(kTunnelPriorityMax.ms) + 1, 1000, kRead);
+  CHECK(primary.run(8, 1000, kRead) == 0);
+}
+
+TEST_CASE("bulk writers seldom wait while others outrun the tunnel, and are paced afterwards") {
+  Primary primary;
+  primary.never_held = kRead + kRead / 10;
+  CHECK(primary.run(20'000, kRead / 10, kRead) <= 5 * kTunnelPriorityMax.ms);
+  primary.never_held = 0;
+  primary.run(40'000, kRead + kRead / 10, kRead);
+  CHECK(primary.backlog() <= kTunnelBehindBytes + 2 * kRead);
 }
 
 TEST_CASE("a short stall is bridged") {
