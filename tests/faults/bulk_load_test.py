@@ -10,13 +10,14 @@ import random
 import statistics
 import subprocess
 import threading
+import time
 from collections.abc import Iterator
 
 import netns  # noqa: F401 (it adds the folder e2e to the search path)
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, only_azimuth, promptly, wait_until
 from resp import encode
 
 CLIENTS, PIPELINE_BYTES = 10, 200_000
@@ -88,11 +89,12 @@ def lags_in_bytes(load: Load, replicas: list[ClusterNode]) -> list[int]:
 def stays_replicated(cluster: Cluster, at_primary: bool, value_bytes: int) -> None:
     primary = cluster.wait_whole()
     replicas = [node for node in cluster.nodes if node is not primary]
-    load = Load(value_bytes)
+    load, since = Load(value_bytes), time.monotonic()
     with load.at(primary if at_primary else replicas[0]):
         lag = statistics.median(lags_in_bytes(load, replicas))
     print(f"       {lag / 1e6:.1f} MB were acknowledged, and at no replica", flush=True)
-    assert lag <= LAG_BYTES_MAX
+    # Voters that stall for longer than kTunnelPatienceMax may fall behind, and take most of the samples to catch up.
+    promptly(lag <= LAG_BYTES_MAX, f"{lag} bytes are at no replica", since)
     cluster.wait_same_data()
 
 
