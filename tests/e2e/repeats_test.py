@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 import harness
 import rest
 from cluster import Cluster
-from followed import ask, info
+from followed import Follower, ask, info
 from harness import RedisServer, Stage, needs, only_azimuth, promptly, wait_until
 from load import reply_or_disconnect
 from modes import MODES, Mode, add_test, in_mode
@@ -24,7 +24,8 @@ from sharded import Sharded
 
 LIMIT = ("--client-output-buffer-limit", "normal 1mb 0 0")
 BIG = b"x" * 3_000_000
-LONG_HOLD = "cluster.hold_timeout_ms=30000"
+LONG_HOLD_MS = 30000
+LONG_HOLD = f"cluster.hold_timeout_ms={LONG_HOLD_MS}"
 RUNS_MAX = 3  # one at a replica, and two at the primary
 Connect = Callable[[], Client]
 
@@ -162,9 +163,10 @@ def at_the_primarys_node_and_at_a_sidecar(stage: Stage) -> None:
             check_oversized_get(node.client, [primary.redis])
 
 
-def check_one_crash_costs_one_try(connect: Connect, server: RedisServer, watches: bool = False) -> None:
-    """Redis dies during a BGSAVE. Its child keeps the older connections open, so those end later than the newer ones.
+def read_across_a_crash(connect: Connect, server: RedisServer, watches: bool = False) -> object:
+    """Returns the reply to a read during which Redis dies and restarts.
 
+    Redis dies during a BGSAVE. Its child keeps the older connections open, so those end later than the newer ones.
     The read is on a newer one, a bulk connection, and must not spend its last try on an older one.
     A client that `watches` a key has an older connection of its own, too.
     """
@@ -202,35 +204,40 @@ def check_one_crash_costs_one_try(connect: Connect, server: RedisServer, watches
             os.killpg(server.process.pid, signal.SIGKILL)
         server.kill()
         server.restart()
-        assert reply_or_disconnect(client) == b"value"
+        return reply_or_disconnect(client)
 
 
 @only_azimuth
 def single_one_crash_costs_a_read_one_try(stage: Stage) -> None:
     redis = stage.redis()
-    check_one_crash_costs_one_try(stage.azimuth(redis, settings=[LONG_HOLD]).connect, redis)
+    assert read_across_a_crash(stage.azimuth(redis, settings=[LONG_HOLD]).connect, redis) == b"value"
 
 
 @only_azimuth
 def cluster_one_crash_costs_a_read_one_try(stage: Stage) -> None:
     for through_sidecar in (False, True):
-        with Cluster(stage, members=1, sidecars=1, workers=1, text="hold_timeout_ms = 30000\n") as cluster:
+        with Cluster(stage, members=1, sidecars=1, workers=1, text=f"hold_timeout_ms = {LONG_HOLD_MS}\n") as cluster:
             primary = cluster.wait_whole()
-            check_one_crash_costs_one_try((cluster.by_id("s1") if through_sidecar else primary).client, primary.redis)
+            node = cluster.by_id("s1") if through_sidecar else primary
+            assert read_across_a_crash(node.client, primary.redis) == b"value"
+
+
+@only_azimuth
+def following_one_crash_costs_a_read_one_try(stage: Stage) -> None:
+    """A followed server that restarts may have lost what the session read. The read lasts until it is told that."""
+    redis = stage.redis()
+    follower = Follower(stage, [redis], hold_ms=LONG_HOLD_MS)
+    follower.wait_primary(redis)
+    reply = read_across_a_crash(lambda: follower.session(errors=True), redis)
+    assert str(reply).startswith("TRYAGAIN") and "lost in a failover" in str(reply), reply
 
 
 @only_azimuth
 def shards_one_crash_costs_a_read_one_try(stage: Stage) -> None:
-    shards = RedisCluster.of(stage, shards=1)
-    site = Sharded(stage, shards, settings=[LONG_HOLD], workers=1)
-    check_one_crash_costs_one_try(site.front.connect, shards.nodes[0])
-
-
-@only_azimuth
-def shards_one_crash_costs_a_read_one_try_behind_watch(stage: Stage) -> None:
-    shards = RedisCluster.of(stage, shards=1)
-    site = Sharded(stage, shards, settings=[LONG_HOLD], workers=1)
-    check_one_crash_costs_one_try(site.front.connect, shards.nodes[0], watches=True)
+    for watches in (False, True):
+        shards = RedisCluster.of(stage, shards=1)
+        site = Sharded(stage, shards, settings=[LONG_HOLD], workers=1)
+        assert read_across_a_crash(site.front.connect, shards.nodes[0], watches) == b"value"
 
 
 @only_azimuth
