@@ -769,11 +769,12 @@ def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
 
 
 @test
-def services_prefer_the_same_zone_by_the_name_that_kubernetes_knows(_: Any) -> None:
-    for version, wanted in (("1.30.0", None), ("1.33.4-eks-1", "PreferClose"), ("1.34.0-gke.1", "PreferSameZone")):
-        objects = render({"sentinel": {"enabled": True}}, f"--kube-version={version}")
+def services_prefer_the_same_zone_by_the_name_that_older_clusters_know(_: Any) -> None:
+    for flags, wanted in ((["--kube-version=1.30.0"], None), (["--kube-version=1.33.4-eks-1"], "PreferClose"),
+                          ([], "PreferClose")):
+        objects = render({"sentinel": {"enabled": True}}, *flags)
         for each in ("redis", "sentinel"):
-            assert objects[f"Service/jobs-{each}"]["spec"].get("trafficDistribution") == wanted, version
+            assert objects[f"Service/jobs-{each}"]["spec"].get("trafficDistribution") == wanted, flags
 
 
 @test

@@ -1,8 +1,10 @@
 {{- $name := include "azimuth.name" . -}}
 {{- $service := .Values.service | default dict -}}
+{{- /*
+PreferClose is deprecated, but Kubernetes before 1.34 refuses its new name, PreferSameZone. The version cannot choose
+between them, because `helm template` assumes a recent one.
+*/ -}}
 {{- $near := semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version -}}
-{{- /* PreferClose is the deprecated name, and the only one that Kubernetes takes by default before 1.34. */ -}}
-{{- $sameZone := semverCompare ">=1.34.0-0" .Capabilities.KubeVersion.Version | ternary "PreferSameZone" "PreferClose" -}}
 {{- /*
 Pods from older charts can be selected only by the label `app`, which an application's pods may share. The target ports are
 given by name, so such a pod gets no traffic unless it has a port of the same name.
@@ -23,7 +25,7 @@ spec:
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
   {{- if $near }}
-  trafficDistribution: {{ $sameZone }}
+  trafficDistribution: PreferClose
   {{- end }}
   {{- /* Some load balancers reject affinity. The field is omitted, so that one which was set by hand stays. */}}
   {{- if or $service.sessionAffinity (ne ($service.type | default "") "LoadBalancer") }}
@@ -40,7 +42,7 @@ kind: Service
 metadata: {{- include "azimuth.metadata" (list . "-sentinel") | nindent 2 }}
 spec:
   {{- if $near }}
-  trafficDistribution: {{ $sameZone }}
+  trafficDistribution: PreferClose
   {{- end }}
   {{- include "azimuth.affinity" $service.sessionAffinity | nindent 2 }}
   selector: {{ $pods }}
