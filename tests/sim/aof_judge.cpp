@@ -91,7 +91,7 @@ std::optional<AofJudge::Found> AofJudge::read(std::size_t machine,
   world_.say(machine, "finds in its AOF " + std::to_string(found.sure.size()) + " writes, and " +
                           std::to_string(found.doubtful.size()) + " in doubt");
   readings_.push_back({machine, world_.node(machine).state()->founding, loser.successor.epoch,
-                       server.redis()->data(), found});
+                       server.redis()->data(), found, world_.merges.saved_before(loser.split)});
   return found;
 }
 
@@ -113,7 +113,8 @@ void AofJudge::judge(const Reading& reading, const DataSet& began_with) {
     const bool is_sure = std::ranges::count(reading.found.sure, id) != 0;
     if (began_with.holds(id)) {
       if (is_sure) return fail(id, "counts as lost, but is in");
-    } else if (!is_sure && std::ranges::count(reading.found.doubtful, id) == 0) {
+    } else if (!is_sure && std::ranges::count(reading.found.doubtful, id) == 0 &&
+               !reading.saved_before.contains(id)) {
       return fail(id, "is overlooked, and is missing in");
     }
   }

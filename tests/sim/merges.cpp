@@ -85,6 +85,14 @@ void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
   keep_tail(machine, std::move(tail), progress);
 }
 
+std::set<WriteId> Merges::saved_before(const merge::Split& split) const {
+  std::set<WriteId> writes;
+  for (const Tail& tail : tails_) {
+    if (tail.split.id() != split.id()) writes.insert(tail.writes.begin(), tail.writes.end());
+  }
+  return writes;
+}
+
 void Merges::keep_tail(std::size_t machine, Tail tail, merge::Progress& progress) {
   if (tail.writes.empty()) return;
   const std::string name = tail_name(tail.split);

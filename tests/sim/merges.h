@@ -55,6 +55,8 @@ class Merges {
   bool has_logged(const std::string& merge_id, WriteId id) const {
     return logged_.contains({merge_id, id});
   }
+  // Returns the writes that have been saved as the tail of any split but that one.
+  std::set<WriteId> saved_before(const merge::Split& split) const;
   // Whether the Redis process `run_id` has given a tail from its backlog.
   bool has_read_backlog_of(const std::string& run_id) const { return read_.contains(run_id); }
 
