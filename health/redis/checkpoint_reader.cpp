@@ -21,6 +21,7 @@ bool CheckpointReader::has_read(const InfoFields& info) const {
 
 CheckpointReader::Commands CheckpointReader::ask(const InfoFields& info, int first_database) {
   found_.clear();
+  should_retry_ = false;
   read_ = state_of_data(info);
   Commands commands;
   for (const auto& [database, keys] : info.keyspace()) {
@@ -34,7 +35,8 @@ CheckpointReader::Commands CheckpointReader::ask(const InfoFields& info, int fir
     commands.push_back({"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary});
   // The replica has refused the last read with MASTERDOWN, so allow stale reads just for these
   // commands. They are sent in one write, so no other client can read stale data in between.
-  if (std::exchange(serves_no_stale_data_, false)) {
+  allows_stale_data_ = std::exchange(serves_no_stale_data_, false);
+  if (allows_stale_data_) {
     commands.insert(commands.begin(), {"CONFIG", "SET", "replica-serve-stale-data", "yes"});
     commands.push_back({"CONFIG", "SET", "replica-serve-stale-data", "no"});
   }
@@ -49,7 +51,10 @@ void CheckpointReader::on_reply(const RedisReply& reply) {
     const RedisRefusal refusal = refusal_of(reply.text);
     denied_ |= refusal == kNoPerm;
     serves_no_stale_data_ |= refusal == kMasterDown;
-    if (refusal == kMasterDown || refusal == kBusy || refusal == kLoading) read_.clear();
+    const bool is_temporary = refusal == kMasterDown || refusal == kBusy || refusal == kLoading;
+    if (is_temporary) read_.clear();
+    // MASTERDOWN in spite of the CONFIG SET means that Redis refuses that too, and always will.
+    should_retry_ |= is_temporary && !(refusal == kMasterDown && allows_stale_data_);
   }
   const auto take = [&](const std::string& text) {
     if (auto checkpoint = checkpoint_from(text)) found_.push_back(std::move(*checkpoint));

@@ -29,6 +29,8 @@ class CheckpointReader {
   Commands ask(const InfoFields& info, int first_database);
   void on_reply(const RedisReply& reply);
   bool waits() const { return unanswered_ != 0; }
+  // Whether Redis has refused the last read for now, and another read can succeed.
+  bool should_retry() const { return should_retry_; }
 
   // Returns one checkpoint for each function library or key that holds one. A restored backup may
   // contain checkpoints of another cluster.
@@ -41,7 +43,8 @@ class CheckpointReader {
   std::string read_;  // identifies the data that was read
   std::size_t unanswered_ = 0;
   std::vector<Checkpoint> found_;
-  bool serves_no_stale_data_ = false, denied_ = false;
+  bool serves_no_stale_data_ = false, denied_ = false, should_retry_ = false;
+  bool allows_stale_data_ = false;  // the last read began by allowing stale reads
 };
 
 }  // namespace azimuth

@@ -413,7 +413,10 @@ void RedisPilot::finish_round(Instant now) {
     return;
   }
   backoff_.reset();
-  if (awaits_checkpoints(now)) return;
+  if (awaits_checkpoints(now)) {
+    connection_.poll_at = now + kEagerInterval;
+    return;
+  }
   // Forget after a while that Redis has refused the tap (azimuth's replica connection). Only a new
   // attempt to attach can show whether Redis still refuses PSYNC.
   if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);

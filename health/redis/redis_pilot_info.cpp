@@ -68,13 +68,13 @@ bool RedisPilot::forgets_offset() const {
 }
 
 // Starts reading the checkpoints in Redis's data if that is due. Returns true while the read is
-// pending. The caller must then postpone updating `facts_` until the next round, so that loaded
-// data is never reported without its checkpoints.
+// pending, or must be repeated. The caller must then postpone updating `facts_` until the next
+// round, so that loaded data is never reported without its checkpoints.
 bool RedisPilot::awaits_checkpoints(Instant now) {
   CheckpointReader& reader = connection_.checkpoints;
   if (reader.waits()) return true;
-  if (std::exchange(connection_.checkpoints_asked, false) || reader.has_read(known_.info))
-    return false;
+  if (std::exchange(connection_.checkpoints_asked, false)) return reader.should_retry();
+  if (reader.has_read(known_.info)) return false;
   const bool linked = known_.role == RedisRole::kReplica && known_.link_up;
   const bool moves = linked && known_.offset != std::exchange(last_round_offset_, known_.offset);
   if (known_.loading || connection_.lead_done || moves) {

@@ -26,6 +26,7 @@ struct FakeRedis {
   bool master = true, backlog = false, tap = false, loading = false, syncing = false;
   std::string link = "connect", master_host = "elsewhere", master_port = "1";
   int keys = 0, functions = 0;
+  std::string checkpoint = "OK";  // the reply to GET
   std::map<std::string, std::string> config = {
       {"min-replicas-to-write", "0"}, {"min-replicas-max-lag", "10"},
       {"repl-backlog-ttl", "3600"},   {"repl-backlog-size", "1048576"},
@@ -73,6 +74,7 @@ struct FakeRedis {
     reply.kind = RedisReply::Kind::kText;
     reply.text = "OK";
     if (words[0] == "INFO") reply.text = info();
+    if (words[0] == "GET") reply.text = checkpoint;
     if (words[0] == "ROLE") {
       reply.kind = RedisReply::Kind::kList;
       reply.elements = {"master", std::to_string(offset)};

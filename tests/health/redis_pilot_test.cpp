@@ -1026,6 +1026,28 @@ TEST_CASE("a primary that is given up is called busy for ten minutes, unless it 
   CHECK_FALSE(s.pilot.facts().was_busy);
 }
 
+TEST_CASE("I3: loaded data is not reported without its checkpoint because Redis refused the read") {
+  Story s;
+  s.redis.keys = 2;
+  s.redis.extra_info = "aof_enabled:1\r\n";
+  s.redis.checkpoint = "azimuth_7_3_100_abc_100";
+  SECTION("for a while") {
+    s.redis.errors["GET"] = GENERATE("BUSY Redis is busy", "LOADING Redis is loading");
+    s.pass(300);
+    CHECK_FALSE(s.pilot.facts().alive);
+    s.redis.errors.clear();
+    s.pass(300);
+    CHECK(s.pilot.facts().checkpoints.size() == 1);
+  }
+  SECTION("until stale reads are allowed; but if that does not help, it never will") {
+    s.redis.errors["GET"] = "MASTERDOWN Link with MASTER is down";
+    s.pass(0);
+    CHECK_FALSE(s.pilot.facts().alive);
+    s.pass(300);
+  }
+  CHECK(s.pilot.facts().alive);
+}
+
 TEST_CASE("a script that makes a replica say BUSY is ended; a primary's is its client's own") {
   Story s;
   s.order(OrderKind::kFollow, 4, "b2", "R4");
