@@ -34,6 +34,11 @@ def rejected(admin: Client, command: str) -> int:
     return int(found[1]) if found else 0
 
 
+def bytes_of(admin_port: int, side: str, direction: str) -> int:
+    found = re.search(rf'{side}_bytes_total.direction="{direction}". (\d+)', get_page(admin_port, "/metrics")[1])
+    return int(found[1]) if found else 0
+
+
 def expect(client: Client, *replies: Any) -> None:
     got = [reply_or_disconnect(client) for _ in replies]
     held(got == list(replies), f"expected {replies}, got {got}")
@@ -167,14 +172,36 @@ def a_large_transaction_waits_for_a_fenced_primary(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_client_that_is_to_be_disconnected_may_finish_its_large_request(stage: Stage) -> None:
+    """A lost MULTI ends the connection after the outstanding replies. One of those is for a request still arriving."""
+    redis = stage.redis()
+    node = Follower(stage, [redis], hold_ms=60_000)
+    node.wait_primary(redis)
+    with node.session(errors=True) as client, redis.connect() as admin:
+        append = ["APPEND", "k", value_of(200_000)]
+        assert client.pipeline(["MULTI"], append, ["EXEC"]) == ["OK", "QUEUED", [200_000]]
+        redis.freeze()
+        admin.send("CLIENT", "KILL", "TYPE", "normal")
+        two = b"".join(map(encode, [["MULTI"], append, ["EXEC"]] * 2))
+        client.send_raw(two[:-100_000])
+        all_sent = len(two) // 2 + len(two) - 100_000
+        wait_until(lambda: bytes_of(node.admin_port(), "client", "in") >= all_sent, what="azimuth has read all")
+        redis.thaw()
+        assert [str(client.read()).split()[0] for _ in range(4)] == ["UNCERTAIN"] * 3 + ["OK"]
+        client.send_raw(two[-100_000:])
+        assert client.read_to_end(timeout=20) in (b"+QUEUED\r\n", b"")  # a reset may drop the reply
+        with redis.connect() as judge:
+            assert judge.cmd("STRLEN", "k") == 200_000
+
+
+@only_azimuth
 def i6_of_large_interrupted_requests_only_the_reads_are_repeated(stage: Stage) -> None:
     """Redis has been sent all requests, and has answered none, when it is killed."""
     redis = stage.redis()
     front = stage.azimuth(redis, errors=True, admin=True, settings=["cluster.hold_timeout_ms=60000"])
 
     def sent() -> int:
-        found = re.search(r'upstream_bytes_total.direction="out". (\d+)', get_page(front.admin_port, "/metrics")[1])
-        return int(found[1]) if found else 0
+        return bytes_of(front.admin_port, "upstream", "out")
 
     with contextlib.ExitStack() as stack:
         readers, writers = ([stack.enter_context(front.connect(timeout=60)) for _ in SIZES] for _ in range(2))

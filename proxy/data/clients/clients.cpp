@@ -17,6 +17,10 @@ constexpr uint64_t kTlsHandshakeSecondsMax = 30;
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
+// Whether the client is only waiting to be disconnected. A large request that Redis has in part is
+// first read to its end, because the disconnect waits for its reply.
+bool is_read_no_more(const Client& client) { return client.close_after_flush && !client.stream; }
+
 }  // namespace
 
 Clients::Clients(Worker& worker)
@@ -120,9 +124,7 @@ void Clients::on_poll(void* owner, int status, int events) {
 
 void Clients::on_readable(Client& client) {
   if (client.resuming || client.closing) return;  // go_on() takes the earlier bytes first
-  if (client.takes_input() && !client.close_after_flush) {
-    return client.front->on_readable(client);
-  }
+  if (client.takes_input() && !is_read_no_more(client)) return client.front->on_readable(client);
   // Check for a disconnect, so that BLPOP or the like pops no element for a client that has left.
   if (client.wait == Wait::kBlocked && client.wire.at_end()) return on_eof(client);
   set_reading(client, false);
@@ -195,7 +197,7 @@ void Clients::go_on(Client& client) {
   client.resuming = false;
   if (client.closing || client.wait != Wait::kNone) return;
   client.front->on_resume(client);
-  if (client.closing || client.close_after_flush) return;
+  if (client.closing || is_read_no_more(client)) return;
   if (client.wait == Wait::kBlocked && !client.reading) update_watch(client);
   if (client.wait != Wait::kNone) return;
   if (client.eof) return close_if_done(client);
