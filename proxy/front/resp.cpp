@@ -255,10 +255,10 @@ void RespFront::stream_input(Client& client) {
 }
 
 // Starts streaming the request that begins with `bytes`. Returns false if the caller must buffer
-// the bytes, because the request is small, must be inspected whole, or must wait.
+// the bytes, because the request is small, must be inspected whole, must wait, or must not run.
 bool RespFront::begin_stream(Client& client, const RequestCursor& cursor, const BlockRef& block,
                              std::string_view bytes) {
-  if (cursor.needed_min() <= kStreamThresholdBytes) return false;
+  if (cursor.needed_min() <= kStreamThresholdBytes || client.close_after_flush) return false;
   ProtocolError error;
   frame_request(bytes.data(), bytes.data() + bytes.size(), limits(client), frame_, error);
   const StreamDecision decision = stream_decision(worker_, client, frame_, cursor.needed_min());

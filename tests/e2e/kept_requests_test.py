@@ -195,6 +195,24 @@ def a_client_that_is_to_be_disconnected_may_finish_its_large_request(stage: Stag
 
 
 @only_azimuth
+def a_client_that_is_to_be_disconnected_begins_no_large_request(stage: Stage) -> None:
+    """A failover disconnects a client that has changed a setting. Its large request waits for an earlier reply."""
+    primary, replica = servers = group(stage, 2)
+    node = Follower(stage, servers, hold_ms=60_000)
+    node.wait_primary(primary)
+    with node.session(errors=True) as client, replica.connect() as admin:
+        assert client.cmd("CONFIG", "SET", "slowlog-max-len", 99) == "OK"
+        primary.kill()
+        wait_until(lambda: node.status()["primary"] != primary.endpoint, what="there is no primary")
+        before = bytes_of(node.admin_port(), "client", "in")
+        large = encode(["SET", "large", value_of(200_000)])
+        client.send_raw(encode(["SET", "small", "v"]) + large[:1000])
+        wait_until(lambda: bytes_of(node.admin_port(), "client", "in") > before, what="azimuth has read the requests")
+        assert admin.cmd("REPLICAOF", "NO", "ONE") == "OK"
+        assert client.read_to_end(timeout=20).count(b"\n") == 1  # without waiting for the rest of `large`
+
+
+@only_azimuth
 def i6_of_large_interrupted_requests_only_the_reads_are_repeated(stage: Stage) -> None:
     """Redis has been sent all requests, and has answered none, when it is killed."""
     redis = stage.redis()
