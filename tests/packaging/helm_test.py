@@ -770,9 +770,9 @@ def services_keep_a_client_at_one_pod_unless_that_is_turned_off(_: Any) -> None:
 
 @test
 def services_prefer_the_same_zone_by_the_name_that_older_clusters_know(_: Any) -> None:
-    for flags, wanted in ((["--kube-version=1.30.0"], None), (["--kube-version=1.33.4-eks-1"], "PreferClose"),
-                          ([], "PreferClose")):
-        objects = render({"sentinel": {"enabled": True}}, *flags)
+    for flags, wanted in (("--kube-version=1.30.0", None), ("--kube-version=1.33.4-eks-1", "PreferClose"),
+                          ("", "PreferClose")):
+        objects = render({"sentinel": {"enabled": True}}, *flags.split())
         for each in ("redis", "sentinel"):
             assert objects[f"Service/jobs-{each}"]["spec"].get("trafficDistribution") == wanted, flags
 
