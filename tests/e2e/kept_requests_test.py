@@ -178,11 +178,11 @@ def a_client_that_is_to_be_disconnected_may_finish_its_large_request(stage: Stag
     node = Follower(stage, [redis], hold_ms=60_000)
     node.wait_primary(redis)
     with node.session(errors=True) as client, redis.connect() as admin:
-        append = ["APPEND", "k", value_of(200_000)]
-        assert client.pipeline(["MULTI"], append, ["EXEC"]) == ["OK", "QUEUED", [200_000]]
+        uncertain, cut_off = ([["MULTI"], ["APPEND", key, value_of(200_000)], ["EXEC"]] for key in ("a", "b"))
+        assert client.pipeline(*uncertain) == ["OK", "QUEUED", [200_000]]
         redis.freeze()
         admin.send("CLIENT", "KILL", "TYPE", "normal")
-        two = b"".join(map(encode, [["MULTI"], append, ["EXEC"]] * 2))
+        two = b"".join(map(encode, uncertain + cut_off))
         client.send_raw(two[:-100_000])
         all_sent = len(two) // 2 + len(two) - 100_000
         wait_until(lambda: bytes_of(node.admin_port(), "client", "in") >= all_sent, what="azimuth has read all")
@@ -191,7 +191,7 @@ def a_client_that_is_to_be_disconnected_may_finish_its_large_request(stage: Stag
         client.send_raw(two[-100_000:])
         assert client.read_to_end(timeout=20) in (b"+QUEUED\r\n", b"")  # a reset may drop the reply
         with redis.connect() as judge:
-            assert judge.cmd("STRLEN", "k") == 200_000
+            assert judge.cmd("EXISTS", "b") == 0
 
 
 @only_azimuth
