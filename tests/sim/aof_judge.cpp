@@ -91,7 +91,8 @@ std::optional<AofJudge::Found> AofJudge::read(std::size_t machine,
   world_.say(machine, "finds in its AOF " + std::to_string(found.sure.size()) + " writes, and " +
                           std::to_string(found.doubtful.size()) + " in doubt");
   readings_.push_back({machine, world_.node(machine).state()->founding, loser.successor.epoch,
-                       server.redis()->data(), found, world_.merges.saved_before(loser.split)});
+                       server.redis()->data(), found,
+                       world_.merges.saved_before(machine, loser.split)});
   return found;
 }
 

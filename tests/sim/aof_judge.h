@@ -1,8 +1,8 @@
 // Runs the product's search for the fork (health/merge/aof_tail.h) on the simulated backlogs and
 // append-only files, and holds what it finds against the truth. A write of the file must be found
 // if the new primary began without it, and must not count as surely lost if the new primary had it.
-// The exception is a write that was saved after an earlier split. The file keeps it until Redis has
-// rewritten the file after its full sync, and to find it again would merge it twice.
+// The exception is a write that the same member saved after an earlier split. The file keeps it
+// until Redis has rewritten the file after its full sync. To find it again would merge it twice.
 // Owned by one simulation.
 #pragma once
 

@@ -85,10 +85,11 @@ void Merges::save(std::size_t machine, const merge::FormerPrimary& loser,
   keep_tail(machine, std::move(tail), progress);
 }
 
-std::set<WriteId> Merges::saved_before(const merge::Split& split) const {
+std::set<WriteId> Merges::saved_before(std::size_t machine, const merge::Split& split) const {
   std::set<WriteId> writes;
   for (const Tail& tail : tails_) {
-    if (tail.split.id() != split.id()) writes.insert(tail.writes.begin(), tail.writes.end());
+    if (tail.machine == machine && tail.split.id() != split.id())
+      writes.insert(tail.writes.begin(), tail.writes.end());
   }
   return writes;
 }
@@ -99,6 +100,7 @@ void Merges::keep_tail(std::size_t machine, Tail tail, merge::Progress& progress
   progress.update([&](auto& report) { report.last = {merge::Stage::kWaiting, tail.split.id()}; });
   world_.trace(machine, "saves " + std::to_string(tail.writes.size()) + " writes as " + name);
   world_.node(machine).disk().put(name, std::to_string(tails_.size()));
+  tail.machine = machine;
   tails_.push_back(std::move(tail));
 }
 

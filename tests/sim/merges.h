@@ -55,8 +55,8 @@ class Merges {
   bool has_logged(const std::string& merge_id, WriteId id) const {
     return logged_.contains({merge_id, id});
   }
-  // Returns the writes that have been saved as the tail of any split but that one.
-  std::set<WriteId> saved_before(const merge::Split& split) const;
+  // Returns the writes that `machine` has saved as the tail of any split but that one.
+  std::set<WriteId> saved_before(std::size_t machine, const merge::Split& split) const;
   // Whether the Redis process `run_id` has given a tail from its backlog.
   bool has_read_backlog_of(const std::string& run_id) const { return read_.contains(run_id); }
 
@@ -66,6 +66,7 @@ class Merges {
     std::vector<WriteId> writes;
     bool may_merge = true;     // if false, the writes are filed
     std::size_t doubtful = 0;  // the data may have the first so many
+    std::size_t machine = 0;   // the machine that saved it
   };
   struct Origin {
     std::size_t machine = 0;
