@@ -24,6 +24,12 @@ def get_page(port, path, method="GET", headers=None):
         connection.close()
 
 
+def samples(node) -> dict[str, float]:
+    """Returns the value of each series on the node's /metrics, by its name with labels."""
+    lines = re.findall(r"^(azimuth_.+) (\S+)$", node.get("/metrics")[1], re.M)
+    return {series: float(value) for series, value in lines}
+
+
 def hang_up(process, done, what):
     """SIGHUP, and waits until it is done. A sanitizer's build gets up to three: TSan may hold a signal back for good."""
     for patience in (5, 10, 20) if sanitizer.is_sanitized(os.readlink(f"/proc/{process.pid}/exe")) else (35,):

@@ -10,13 +10,9 @@ import time
 import harness
 from cluster import Cluster, ClusterNode
 from harness import Stage, only_azimuth, wait_until
+from node import samples
 
 BACKUP = "azimuth_last_backup_timestamp_seconds"
-
-
-def samples(node: ClusterNode) -> dict[str, float]:
-    lines = re.findall(r"^(azimuth_\S+) (\S+)$", node.get("/metrics")[1], re.M)
-    return {series: float(value) for series, value in lines}
 
 
 def levels(node: ClusterNode, event: str) -> set[str]:

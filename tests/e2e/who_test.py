@@ -18,7 +18,7 @@ from cluster import Cluster
 from followed import Follower, group, info
 from harness import free_port, only_azimuth, wait_until
 from live import PASSWORD, basic, cards, document
-from node import Node, get_page
+from node import Node, get_page, samples
 from reading import reads, reads_next_door, replicas_of
 from redis_cluster import RedisCluster
 from rest import Rest
@@ -56,11 +56,6 @@ def top(stage: Any, port: int) -> str:
 def first(node: Any, ranking: str) -> dict[str, Any]:
     rows = document(node, "now")["rankings"][ranking]
     return rows[0] if rows else {}
-
-
-def metric(node: Any, series: str) -> float:
-    found = re.search(rf"^{re.escape(series)} (\S+)$", node.get("/metrics")[1], re.M)
-    return float(found[1]) if found else 0
 
 
 def lines_until(monitor: Any, word: str) -> list[str]:
@@ -181,8 +176,8 @@ def refusals_and_operators_commands_are_logged_with_the_address(stage: Any) -> N
         app.pipeline(["GET", "k"], ["SET", "private", "hunter2"], ["CLIENT", "LIST"])
         assert logged("command_denied", app) == [
             f'user=app name="" command={name} reason=NOPERM' for name in ("set", "client|list")], node.log()
-        assert metric(node, 'azimuth_refusals_total{cause="login"}') == 52
-        assert metric(node, 'azimuth_refusals_total{cause="permission"}') == 2
+        assert samples(node)['azimuth_refusals_total{cause="login"}'] == 52
+        assert samples(node)['azimuth_refusals_total{cause="permission"}'] == 2
         wait_until(lambda: "clients are refused at n1: " in top(stage, node.admin_port()), what="headline")
         assert document(node, "now")["tone"] == "warning"
 
@@ -210,8 +205,8 @@ def clients_and_commands_are_counted(stage: Any) -> None:
         assert totals == [61, 30 * 47 + 6, 30 * 12 + 7], row
         client.pipeline(*[[f"nonsense{i}"] for i in range(20)])
     for name, count in (("get", 30), ("set", 30), ("ping", 1)):
-        assert metric(node, f'azimuth_command_latency_seconds_count{{command="{name}"}}') == count
-        assert metric(node, f'azimuth_command_latency_seconds_bucket{{command="{name}",le="+Inf"}}') == count
+        assert samples(node)[f'azimuth_command_latency_seconds_count{{command="{name}"}}'] == count
+        assert samples(node)[f'azimuth_command_latency_seconds_bucket{{command="{name}",le="+Inf"}}'] == count
     assert "nonsense" not in node.get("/metrics")[1]
     node.stop()
 
@@ -245,7 +240,7 @@ def shards_are_ranked_and_monitored(stage: Any) -> None:
     client.pipeline(["GET", key], *[["STRLEN", key]] * 50)
     wait_until(lambda: first(site, "replies").get("bytes", 0) > 300_000 and first(site, "keys"), what="rankings")
     assert first(site, "replies")["name"] == first(site, "keys")["name"] == key
-    assert metric(site, 'azimuth_command_latency_seconds_count{command="get"}') > 0
+    assert samples(site)['azimuth_command_latency_seconds_count{command="get"}'] > 0
     wait_until(lambda: sum("redis" in each for each in cards(site).values()) == len(cluster.nodes), 60, "all servers")
 
 
