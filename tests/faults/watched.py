@@ -5,9 +5,15 @@ from collections.abc import Iterator
 from netns import Namespace, Place, PlacedRedis, ip
 
 from followed import NAME, QUICK_SYNC, Sentinel, ask, info, replicate
-from harness import Stage
+from harness import Stage, wait_until
 
 OPEN = ("--protected-mode", "no")
+
+
+def primary_at(sentinel: Sentinel) -> tuple[int, bytes]:
+    """Returns the port and the flags of the server that `sentinel` names as the primary."""
+    words = ask(sentinel, "SENTINEL", "MASTER", NAME)
+    return int(words[words.index(b"port") + 1]), words[words.index(b"flags") + 1]
 
 
 class Watched:
@@ -28,9 +34,7 @@ class Watched:
     def named(self, without: PlacedRedis | None = None) -> PlacedRedis | None:
         """Returns the server that all Sentinels name as a healthy primary, or None if there is none. The server
         `without` is never returned, and the Sentinel on its machine is not asked."""
-        words = [ask(sentinel, "SENTINEL", "MASTER", NAME)
-                 for sentinel, server in zip(self.sentinels, self.servers) if server is not without]
-        said = {(int(each[each.index(b"port") + 1]), each[each.index(b"flags") + 1]) for each in words}
+        said = {primary_at(sentinel) for sentinel, server in zip(self.sentinels, self.servers) if server is not without}
         return next((each for each in self.servers if said == {(each.port, b"master")} and each is not without), None)
 
     def settled(self) -> PlacedRedis | None:
@@ -46,7 +50,16 @@ class Watched:
 
     @contextlib.contextmanager
     def planned(self, primary: PlacedRedis) -> Iterator[None]:
-        self.sentinels[self.servers.index(primary) - 1].fail_over()
+        """Repeats SENTINEL FAILOVER if Sentinel aborts it. That happens when the chosen replica was a primary shortly
+        before: another Sentinel then takes the promotion for the old role, and undoes it."""
+        sentinel = self.sentinels[self.servers.index(primary) - 1]
+
+        def has_moved() -> bool:
+            port, flags = primary_at(sentinel)
+            if port == primary.port and b"failover_in_progress" not in flags:
+                sentinel.fail_over()
+            return bool(port != primary.port)
+        wait_until(has_moved, 120, "a planned failover")
         yield
 
     @contextlib.contextmanager
