@@ -12,7 +12,6 @@ import json
 import os
 import re
 import select
-import shutil
 import subprocess
 import sys
 import time
@@ -145,10 +144,10 @@ def one_busy_connection(stage: harness.Stage) -> None:
     options = stage.options
     modules = os.path.abspath(node_modules.modules_directory(options))
     clients: dict[str, BusyClient] = {"evenly spaced": evenly_spaced}
-    if shutil.which("node") and os.path.isdir(os.path.join(modules, "node_modules", "ioredis")):
-        clients["ioredis"] = functools.partial(ioredis, modules)
+    if why := node_modules.install(modules):
+        print(f"ioredis is left out: {why}")
     else:
-        print(f"ioredis is left out: it needs node, and the modules of tests/clients in {modules}")
+        clients["ioredis"] = functools.partial(ioredis, modules)
     with started(stage, "cluster", ROUND_TRIP_MS) as routes:
         print_head("one connection: median GET, median SET, in ms (local reads)", *routes)
         for name, client in clients.items():
